@@ -28,17 +28,13 @@ _Static_assert(offsetof(struct code_file, name) == 0, "words_compare orders file
 static const struct code_file *add_file(struct code_snapshot *snapshot, const char *name,
 					struct buf *content, bool executable)
 {
-	struct code_file *file;
+	struct code_file file = { xstrdup(name), .content = *content, .executable = executable };
 
-	snapshot->files = xgrow(snapshot->files, snapshot->count, sizeof(*snapshot->files));
-	file = &snapshot->files[snapshot->count++];
-	*file = (struct code_file){ .name = xstrdup(name),
-				    .content = *content,
-				    .executable = executable };
-	digest_bytes(file->digest, buf_text(content), content->length);
+	digest_bytes(file.digest, buf_text(content), content->length);
 	snapshot->bytes += content->length;
 	*content = (struct buf){ 0 };
-	return file;
+	ARRAY_APPEND(snapshot->files, snapshot->count, file);
+	return &snapshot->files[snapshot->count - 1];
 }
 
 static const struct code_file *read_file(struct code_snapshot *snapshot, const char *directory,

@@ -12,7 +12,9 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
@@ -24,7 +26,7 @@
 #define LOOK_S 1.0
 #define MOST_S 600.0 /* of the service: the connection may have been lost unnoticed */
 
-enum { POLL_MS = 200 };
+enum { POLL_MS = 200, STAT_BYTES = 4096 };
 
 static double ticks(unsigned long long count)
 {
@@ -39,17 +41,15 @@ static double polite_system_s(void)
 	struct dirent *entry;
 
 	while (processes && (entry = readdir(processes))) {
-		char path[300], text[1024] = "";
+		SCOPED_FREE char *path = xasprintf("/proc/%s/stat", entry->d_name);
+		SCOPED_BUF struct buf text = { 0 };
 		const char *rest;
 		unsigned long long system;
-		FILE *file;
 		long nice;
 
-		if (!isdigit((unsigned char)entry->d_name[0]))
-			continue;
-		snprintf(path, sizeof(path), "/proc/%s/stat", entry->d_name);
-		file = fopen(path, "re");
-		rest = file && fgets(text, sizeof(text), file) ? strrchr(text, ')') : NULL;
+		if (isdigit((unsigned char)entry->d_name[0]))
+			file_read(&text, path, STAT_BYTES, IGNORE_ERROR);
+		rest = strrchr(buf_text(&text), ')');
 		if (rest &&
 		    sscanf(rest,
 			   ") %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %*u %llu "
@@ -57,8 +57,6 @@ static double polite_system_s(void)
 			   &system, &nice) == 2 &&
 		    nice == PRIORITY_LOWEST)
 			sum += system;
-		if (file)
-			fclose(file);
 	}
 	return ticks(sum);
 }

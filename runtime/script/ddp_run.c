@@ -16,7 +16,6 @@
 /* Flags of MESSAGE_MEMORY. Keep in sync with dstrain/_ddp/status.py. */
 enum {
 	EXCHANGES = 1,
-	GRADIENTS = 2,
 	REPLICATED = 4,
 	LEAVES_MOMENTUM = 8,
 	HOST_SUMS = 16,
@@ -32,13 +31,12 @@ enum {
 static int mode_of(const struct ddp *ddp)
 {
 	const struct sync_strategy *strategy = job_strategy(ddp->job);
-	bool gradients = strategy->gradients || sync_uses_gradients(ddp->sync);
 	bool served = strategy->async && strategy->payload == SYNC_PAYLOAD_UPDATES;
 
-	return (ddp->observes ? 0 : EXCHANGES) | (gradients ? GRADIENTS : 0) |
-	       (strategy->replicated ? REPLICATED : 0) | (ddp->leaves ? LEAVES_MOMENTUM : 0) |
-	       (ddp->backend.layout.slices ? HOST_SUMS : 0) | (strategy->async ? ASYNCHRONOUS : 0) |
-	       (served ? SERVED : 0) | (ddp->may_fall_back ? ADAPTS : 0) |
+	return (ddp->observes ? 0 : EXCHANGES) | (strategy->replicated ? REPLICATED : 0) |
+	       (ddp->leaves ? LEAVES_MOMENTUM : 0) | (ddp->backend.layout.slices ? HOST_SUMS : 0) |
+	       (strategy->async ? ASYNCHRONOUS : 0) | (served ? SERVED : 0) |
+	       (ddp->may_fall_back ? ADAPTS : 0) |
 	       (strategy->payload == SYNC_PAYLOAD_RAW_GRADIENTS ? DISTRUSTS : 0) |
 	       (ddp->may_fall_back || job_compresses(ddp->job) ? COMPRESSES : 0);
 }

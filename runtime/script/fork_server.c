@@ -18,6 +18,7 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/process.h"
@@ -36,14 +37,12 @@ static void add_word(struct buf *request, const char *word)
 /* The directory, the number of arguments, these, and the variables: "NAME=value". */
 static void add_request(struct buf *request, const struct process_joining *program)
 {
-	char count[32];
 	size_t i = 0;
 
 	while (program->argv[i])
 		i++;
-	snprintf(count, sizeof(count), "%zu", i);
 	add_word(request, program->directory ? program->directory : ".");
-	add_word(request, count);
+	add_word(request, units_format("%zu", i).text);
 	for (i = 0; program->argv[i]; i++)
 		add_word(request, program->argv[i]);
 	for (i = 0; program->environment[i]; i++)
@@ -134,13 +133,11 @@ void fork_server_end(struct fork_server *server)
 
 void fork_server_bequeath(const struct fork_server *server)
 {
-	char value[32];
 
 	if (!server->socket)
 		return;
 	fcntl(server->socket, F_SETFD, 0);
-	snprintf(value, sizeof(value), "%d", server->socket);
-	setenv(VARIABLE, value, 1);
+	setenv(VARIABLE, units_format("%d", server->socket).text, 1);
 }
 
 void fork_server_inherit(struct fork_server *server)

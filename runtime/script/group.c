@@ -57,7 +57,7 @@ struct reply {
 	int fd; /* passed to the script; -1: none */
 };
 
-static int channel_start(struct group_service *service, int socket, struct error *err);
+static int channel_open(struct group_service *service, int *fd, struct error *err);
 
 static bool channel_read(const struct group_channel *channel, void *out, size_t length)
 {
@@ -95,16 +95,6 @@ static int channel_map(struct group_coll *coll, int *fd, struct error *err)
 	coll->memory = memory;
 	coll->memory_bytes = bytes;
 	return 0;
-}
-
-static int channel_open(struct group_service *service, int *fd, struct error *err)
-{
-	int pair[2];
-
-	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
-		return error_set(err, "cannot create a socket: %s", strerror(errno));
-	*fd = pair[1];
-	return channel_start(service, pair[0], err);
 }
 
 static void put_layout(const struct net *net, struct buf *out)
@@ -285,14 +275,18 @@ static void channels_reap(struct group_channel **link, bool all)
 	}
 }
 
-/* Owns the socket, also after a failure. */
-static int channel_start(struct group_service *service, int socket, struct error *err)
+/* Sets *fd to the script's end of a new channel. */
+static int channel_open(struct group_service *service, int *fd, struct error *err)
 {
-	struct group_channel *channel = xcalloc(1, sizeof(*channel));
-	int problem = ECANCELED;
+	struct group_channel *channel;
+	int pair[2], problem = ECANCELED;
 
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
+		return error_set(err, "cannot create a socket: %s", strerror(errno));
+	*fd = pair[1];
+	channel = xmalloc(sizeof(*channel));
 	*channel = (struct group_channel){ .service = service,
-					   .socket = socket,
+					   .socket = pair[0],
 					   .coll = { .net = service->net } };
 	pthread_mutex_lock(&service->lock);
 	if (!service->ending) {
@@ -312,7 +306,7 @@ static int channel_start(struct group_service *service, int socket, struct error
 	return error_set(err, "cannot start a thread for the process group: %s", strerror(problem));
 }
 
-int group_service_start(struct group_service **out, int socket, struct net *net,
+int group_service_start(struct group_service **out, int *socket, struct net *net,
 			const struct group *world, struct error *err)
 {
 	struct group_service *service = xcalloc(1, sizeof(*service));
@@ -321,7 +315,7 @@ int group_service_start(struct group_service **out, int socket, struct net *net,
 	service->mail = group_mail_new(net);
 	pthread_mutex_init(&service->lock, NULL);
 	group_service_plan(service, world, COLL_AUTO);
-	if (channel_start(service, socket, err) < 0) {
+	if (channel_open(service, socket, err) < 0) {
 		group_service_end(service);
 		return -1;
 	}

@@ -16,10 +16,10 @@ struct error;
 struct group_service;
 struct net;
 
-/* Serves a connected Unix stream socket until the script closes it. Owns the socket, also after a
- * failure. Borrows the net until group_service_end, and copies `world` with its cost. A net has at
- * most one service at a time. */
-int group_service_start(struct group_service **out, int socket, struct net *net,
+/* Serves a new socket until the script closes its end, *socket. The caller closes that end too,
+ * even after a failure. Borrows the net until group_service_end, and copies `world` with its cost.
+ * A net has at most one service at a time. */
+int group_service_start(struct group_service **out, int *socket, struct net *net,
 			const struct group *world, struct error *err);
 /* Makes later float32 sums over all ranks use this order, cost, parts and algorithm, which are
  * copied. All ranks must call it between the same two collectives. */

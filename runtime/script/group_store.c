@@ -50,13 +50,11 @@ static struct group_store_entry *find_entry(const struct group_store *store, con
 
 static struct group_store_entry *add_entry(struct group_store *store, const struct buf *key)
 {
-	struct group_store_entry *entry;
+	struct group_store_entry entry = { 0 };
 
-	store->entries = xrealloc(store->entries, store->count + 1, sizeof(*entry));
-	entry = &store->entries[store->count++];
-	*entry = (struct group_store_entry){ 0 };
-	buf_add(&entry->key, key->data, key->length);
-	return entry;
+	buf_add(&entry.key, key->data, key->length);
+	ARRAY_APPEND(store->entries, store->count, entry);
+	return &store->entries[store->count - 1];
 }
 
 static void remove_entry(struct group_store *store, struct group_store_entry *entry)

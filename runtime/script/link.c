@@ -183,24 +183,21 @@ static int link_open_first(struct link *link, const struct process_joining *prog
 	return status;
 }
 
-int link_open(struct link *link, const struct link_env *env, struct error *err)
+int link_open(struct link *link, struct process_joining program, struct fork_server *forks,
+	      struct error *err)
 {
-	struct process_joining joining = { .argv = env->argv,
-					   .environment = env->environment,
-					   .directory = env->directory,
-					   .quiet = env->quiet };
 	struct timeval look = { .tv_sec = LOOK_S };
 	int pair[2], status = 0;
 
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
 		return error_set(err, "cannot create a socket: %s", strerror(errno));
 	link->socket = pair[0];
-	joining.passed = pair[1];
+	program.passed = pair[1];
 	setsockopt(link->socket, SOL_SOCKET, SO_RCVTIMEO, &look, sizeof(look));
-	if (!env->forks)
-		status = process_start_joining(&link->process, &joining, err);
-	else if (!fork_server_start(env->forks, &link->process, &joining))
-		status = link_open_first(link, &joining, env->forks, err);
+	if (!forks)
+		status = process_start_joining(&link->process, &program, err);
+	else if (!fork_server_start(forks, &link->process, &program))
+		status = link_open_first(link, &program, forks, err);
 	file_close(&pair[1]);
 	return status;
 }

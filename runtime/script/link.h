@@ -38,18 +38,10 @@ struct link {
 	void *warn_arg;
 };
 
-struct link_env {
-	char *const *argv;	  /* NULL-terminated */
-	char *const *environment; /* NULL-terminated; added to our environment */
-	const char *directory;
-	bool quiet; /* discards the script's output */
-	/* Forks the script if a server is running; otherwise the script creates the server. May be
-	 * NULL. If set, `environment` must contain DSTRAIN_FORKS. */
-	struct fork_server *forks;
-};
-
-/* Starts the program. */
-int link_open(struct link *link, const struct link_env *env, struct error *err);
+/* Starts the program, and passes it the connection. With `forks` (may be NULL), a running server
+ * forks it, or else it creates the server; its environment must then contain DSTRAIN_FORKS. */
+int link_open(struct link *link, struct process_joining program, struct fork_server *forks,
+	      struct error *err);
 /* After the first failure, these functions always return -1 with the same error. */
 int link_send(struct link *link, const struct link_message *message, const void *text,
 	      struct error *err);

@@ -11,6 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/config/words.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/digest.h"
@@ -76,21 +77,21 @@ char *modules_install(unsigned rank, struct error *err)
 	return dir;
 }
 
-void modules_variables(char *out[MODULES_VARIABLES], const char *modules, const struct job *job)
+void modules_variables(struct opt_texts *out, const char *modules, const struct job *job)
 {
 	const char *path = getenv("PYTHONPATH");
 	SCOPED_FREE char *directory = job_directory(job);
 
-	*out++ = path && *path ? xasprintf("PYTHONPATH=%s/startup:%s", modules, path)
-			       : xasprintf("PYTHONPATH=%s/startup", modules);
+	words_add(out, "PYTHONPATH=%s/startup%s%s", modules, path && *path ? ":" : "",
+		  path ? path : "");
 	if (job_has_command(job)) {
 		SCOPED_FREE char *absolute = path_absolute(directory);
 
-		*out++ = xasprintf("DSTRAIN_DIRECTORY=%s", absolute);
-		*out++ = xasprintf("DSTRAIN_STARTED=%.6f", clock_wall());
+		words_add(out, "DSTRAIN_DIRECTORY=%s", absolute);
+		words_add(out, "DSTRAIN_STARTED=%.6f", clock_wall());
 	}
 	if (job->snapshot) {
-		*out++ = xasprintf("DSTRAIN_SNAPSHOT=%s", job->snapshot);
-		*out++ = xasprintf("DSTRAIN_SNAPSHOT_OF=%s", directory);
+		words_add(out, "DSTRAIN_SNAPSHOT=%s", job->snapshot);
+		words_add(out, "DSTRAIN_SNAPSHOT_OF=%s", directory);
 	}
 }

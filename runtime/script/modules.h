@@ -4,15 +4,14 @@
 
 struct error;
 struct job;
-
-enum { MODULES_VARIABLES = 5 };
+struct opt_texts;
 
 /* Writes the dstrain package and startup/sitecustomize.py to the cache, unless they are already
  * there. Returns their directory, which the caller frees. */
 char *modules_install(unsigned rank, struct error *err);
 
-/* Sets the "NAME=value" strings that make Python read job->snapshot, and that tell a command where
- * and when it started. Caller frees each. */
-void modules_variables(char *out[MODULES_VARIABLES], const char *modules, const struct job *job);
+/* Adds the "NAME=value" strings that make Python read job->snapshot, and that tell a command where
+ * and when it started. */
+void modules_variables(struct opt_texts *out, const char *modules, const struct job *job);
 
 #endif

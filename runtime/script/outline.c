@@ -52,11 +52,6 @@ int outline_model(struct model **out, const struct json *json, struct error *err
 	return 0;
 }
 
-static char *take_text(const struct json *json, const char *key)
-{
-	return xstrdup(json_get_text_or(json, key, ""));
-}
-
 /* Adds the warning that an adaptive optimizer causes. The orchestrator has given the others. */
 static void advise_on_strategy(const struct job *job, unsigned world, struct buf *note)
 {
@@ -100,16 +95,12 @@ int outline_optimizer(struct backend *backend, const struct json *json, const st
 		      unsigned world, bool *leaves, struct error *err)
 {
 	const struct json *given = json_get(json, "momentum");
-	struct optim_momentum momentum = { 0 };
+	struct optim_momentum momentum = { .keep = json_get_real(given, "keep", 0),
+					   .dampening = json_get_real(given, "dampening", 0),
+					   .nesterov = json_get_bool(given, "nesterov", false) };
 	bool adaptive = json_get_bool(json, "adaptive", false);
 	bool sharded = json_get_text(json_get(json, "obstacles"), "weights");
 
-	if (given)
-		momentum = (struct optim_momentum){
-			.keep = json_get_real(given, "keep", 0),
-			.dampening = json_get_real(given, "dampening", 0),
-			.nesterov = json_get_bool(given, "nesterov", false),
-		};
 	backend->plain_sgd = json_size(given) > 0;
 	backend->hides_state = json_get_bool(json, "hides_state", false);
 	backend->job = xmalloc(sizeof(*backend->job));
@@ -130,7 +121,7 @@ int outline_read(struct backend *backend, const struct json *json, struct error 
 	backend->report.mean_loss = backend->report.label_variance =
 		backend->report.majority.accuracy = NAN;
 	backend->report.loss_scale = 1;
-	backend->report.device = take_text(json, "device");
-	backend->report.software = take_text(json, "software");
+	backend->report.device = xstrdup(json_get_text_or(json, "device", ""));
+	backend->report.software = xstrdup(json_get_text_or(json, "software", ""));
 	return outline_model(&backend->model, json, err);
 }

@@ -8,6 +8,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/variable.h"
+#include "lib/config/words.h"
 #include "lib/system/file.h"
 #include "runtime/device/thread_pool.h"
 #include "runtime/gpu/device.h"
@@ -17,8 +18,6 @@
 #include "runtime/script/fork_server.h"
 #include "runtime/script/link.h"
 #include "runtime/script/modules.h"
-
-enum { VARIABLES = 9 + MODULES_VARIABLES };
 
 /* Returns this rank's entry of CUDA_VISIBLE_DEVICES, preferring a GPU that no other run uses. The
  * script may not use it at all, so sharing is not reported. Caller frees. */
@@ -41,47 +40,39 @@ static char *pick_gpu(size_t index, size_t ranks_here)
 
 /* Workers start with the run's variables, but commands such as `eval` do not. Their PATH must keep
  * the run's Python environment. */
-static void add_given(char **all, const struct job *job)
+static void add_given(struct opt_texts *all, const struct job *job)
 {
-	size_t count = 0;
-
-	while (all[count])
-		count++;
 	for (size_t i = 0; i < job->params.env.count; i++) {
 		const char *entry = job->params.env.values[i];
 
-		if (variable_is_assignment(entry) && variable_find(all, count, entry) == count &&
+		if (variable_is_assignment(entry) &&
+		    variable_find(all->values, all->count, entry) == all->count &&
 		    !(job_has_environment(job) && strncmp(entry, "PATH=", strlen("PATH=")) == 0))
-			all[count++] = xstrdup(entry);
+			words_take(all, xstrdup(entry));
 	}
 }
 
-/* "NAME=value" texts; caller frees each, and the array. */
-static char **variables(const struct backend_env *env, const char *modules)
+static void add_variables(struct opt_texts *all, const struct backend_env *env, const char *modules)
 {
 	const struct job_params *params = &env->job->params;
-	char **all = xcalloc(VARIABLES + params->env.count + 1, sizeof(*all));
 	SCOPED_FREE char *gpu = pick_gpu(env->index_here, env->ranks_here);
-	size_t count = 0;
 
-	all[count++] = xstrdup("DSTRAIN_SOCKET=3");
-	all[count++] = xasprintf("DSTRAIN_RANK=%u", env->rank);
-	all[count++] = xasprintf("DSTRAIN_WORLD=%u", env->world);
-	all[count++] = xasprintf("DSTRAIN_LOCAL_RANK=%zu", env->index_here);
-	all[count++] = xasprintf("DSTRAIN_SEED=%zu", params->seed);
-	all[count++] = xasprintf("CUDA_VISIBLE_DEVICES=%s", gpu);
-	all[count++] = xstrdup("PYTHONUNBUFFERED=1");
+	words_add(all, "DSTRAIN_SOCKET=3");
+	words_add(all, "DSTRAIN_RANK=%u", env->rank);
+	words_add(all, "DSTRAIN_WORLD=%u", env->world);
+	words_add(all, "DSTRAIN_LOCAL_RANK=%zu", env->index_here);
+	words_add(all, "DSTRAIN_SEED=%zu", params->seed);
+	words_add(all, "CUDA_VISIBLE_DEVICES=%s", gpu);
+	words_add(all, "PYTHONUNBUFFERED=1");
 	if (!getenv("OMP_NUM_THREADS") || params->threads)
-		all[count++] = xasprintf("OMP_NUM_THREADS=%zu",
-					 thread_pool_size(params->threads, env->ranks_here));
+		words_add(all, "OMP_NUM_THREADS=%zu",
+			  thread_pool_size(params->threads, env->ranks_here));
 	if (env->forks)
-		all[count++] =
-			xstrdup(env->forks->once ? "DSTRAIN_FORKS=once" : "DSTRAIN_FORKS=often");
-	if (modules && (env->job->snapshot || job_has_outputs(env->job)))
-		modules_variables(all + count, modules, env->job);
+		words_add(all, "DSTRAIN_FORKS=%s", env->forks->once ? "once" : "often");
+	if (env->job->snapshot || job_has_outputs(env->job))
+		modules_variables(all, modules, env->job);
 	if (!getenv("DSTRAIN_RUN"))
 		add_given(all, env->job);
-	return all;
 }
 
 const char *script_python(void)
@@ -91,45 +82,42 @@ const char *script_python(void)
 	return python && *python && !getenv("DSTRAIN_ENVIRONMENT") ? python : NULL;
 }
 
+static void add_command(struct opt_texts *argv, const struct script_params *params,
+			const char *modules)
+{
+	const char *python = script_python();
+	const char *given = params->python.count ? params->python.values[0] : "python3";
+
+	words_take(argv, path_expand(python ? python : given));
+	for (size_t i = 1; !python && i < params->python.count; i++)
+		words_take(argv, xstrdup(params->python.values[i]));
+	words_take(argv, path_join(modules, "dstrain/__main__.py"));
+	words_take(argv, xstrdup(params->file));
+	for (size_t i = 0; i < params->arguments.count; i++)
+		words_take(argv, xstrdup(params->arguments.values[i]));
+}
+
 int script_start(struct link *link, const struct backend_env *env, struct error *err)
 {
-	const struct script_params *params = &env->job->script;
-	const char *python = script_python();
-	size_t words = python || !params->python.count ? 1 : params->python.count;
-	SCOPED_FREE char **argv = xcalloc(words + params->arguments.count + 3, sizeof(*argv));
+	SCOPED(opt_texts_release) struct opt_texts argv = { 0 }, environment = { 0 };
 	SCOPED_FREE char *modules = modules_install(env->rank, err);
 	SCOPED_FREE char *directory = job_directory(env->job);
-	SCOPED_FREE char *module = modules ? path_join(modules, "dstrain/__main__.py") : NULL;
-	SCOPED_FREE char **environment = variables(env, modules);
-	SCOPED_FREE char *program = path_expand(python		       ? python
-						: params->python.count ? params->python.values[0]
-								       : "python3");
-	struct link_env start = { .argv = argv,
-				  .environment = environment,
-				  .directory = directory,
-				  .quiet = env->quiet,
-				  .forks = env->forks };
-	int status = module ? 0 : -1;
-	struct error why;
+	struct process_joining program = { .directory = directory, .quiet = env->quiet };
 
+	if (!modules)
+		return -1;
+	if (directory[0] && !file_exists(directory))
+		return error_set(err,
+				 "script directory '%s' does not exist; if it has moved, use "
+				 "--set model.script=FILE",
+				 directory);
+	add_command(&argv, &env->job->script, modules);
+	add_variables(&environment, env, modules);
+	program.argv = argv.values;
+	program.environment = environment.values;
 	link->warn = env->warn;
 	link->warn_arg = env->warn_arg;
-	argv[0] = program;
-	for (size_t i = 1; i < words; i++)
-		argv[i] = params->python.values[i];
-	argv[words] = module;
-	argv[words + 1] = params->file;
-	for (size_t i = 0; i < params->arguments.count; i++)
-		argv[words + 2 + i] = params->arguments.values[i];
-	if (status == 0 && directory[0] && !file_exists(directory))
-		status = error_set(err,
-				   "script directory '%s' does not exist; if it has moved, use "
-				   "--set model.script=FILE",
-				   directory);
-	if (status == 0 && link_open(link, &start, &why) < 0)
-		status = error_set(err, "%s; check model.python and the hosts file's python key",
-				   why.text);
-	for (size_t i = 0; environment[i]; i++)
-		free(environment[i]);
-	return status;
+	if (link_open(link, program, env->forks, err) < 0)
+		return error_append(err, "; check model.python and the hosts file's python key");
+	return 0;
 }

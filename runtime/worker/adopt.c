@@ -7,7 +7,6 @@
  */
 #include "runtime/worker/adopt.h"
 
-#include <errno.h>
 #include <math.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -84,29 +83,22 @@ int adopt_take_plan(struct announcement *announcement, const struct control_fram
 	return 0;
 }
 
-/*
- * Reports the outline of the rank's model. Sets *job and *plan (NULL: none) to those to train
- * with; if the plan depends on the model, blocks until the orchestrator has chosen it.
- */
-static int rank_announce(struct rank *rank, const char *outline, const struct job **job,
-			 const struct rank_plan **plan, struct error *err)
+/* Reports the outline of the rank's model. If the plan depends on it, waits for the orchestrator's
+ * choice, and puts that job and plan in `env`. */
+static int announce(struct rank *rank, const char *outline, struct rank_env *env, struct error *err)
 {
-	const struct rank_env *env = rank->env;
 	const struct announcement *announcement = env->announcement;
 
 	outbox_send_text(env->outbox, CONTROL_OUTLINE, rank->rank, outline);
-	if (strcmp(env->plan->plan, CONTROL_PLAN_PENDING) != 0) {
-		*job = env->job;
-		*plan = env->rank_plan;
+	if (strcmp(env->plan->plan, CONTROL_PLAN_PENDING) != 0)
 		return 0;
-	}
 	while (!announcement->settled) {
 		if (gate_closes(&rank->gate) && gate_leaves(&rank->gate))
 			return error_peer(err, "another rank failed before the plan was chosen");
 		clock_sleep(LOOK_S);
 	}
-	*job = &announcement->job;
-	*plan = announcement->plan.world ? &announcement->plan : NULL;
+	env->job = &announcement->job;
+	env->rank_plan = announcement->plan.world ? &announcement->plan : NULL;
 	return 0;
 }
 
@@ -225,7 +217,7 @@ static int train(struct adopted *adopted, struct error *err)
 
 	if (ddp_needs_exchange(env.job))
 		finish_expect(ddp->finish, 0);
-	if (rank_announce(adopted->rank, ddp->backend.outline, &env.job, &env.rank_plan, err) < 0 ||
+	if (announce(adopted->rank, ddp->backend.outline, &env, err) < 0 ||
 	    build_strategy(adopted, &planned, err) < 0)
 		return -1;
 	return ddp_train(ddp, &adopted->parts.loop, err);
@@ -235,15 +227,11 @@ static int train(struct adopted *adopted, struct error *err)
 static int start_service(struct adopted *adopted, struct error *err)
 {
 	struct parts *initial = &adopted->initial;
-	int pair[2];
 
 	if (parts_measure(adopted->rank, initial, MEASURED_BYTES, err) < 0)
 		return -1;
-	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) < 0)
-		return error_set(err, "cannot create a socket: %s", strerror(errno));
-	adopted->group_socket = pair[1];
-	if (group_service_start(&adopted->ddp.service, pair[0], initial->net, &initial->loop.world,
-				err) < 0)
+	if (group_service_start(&adopted->ddp.service, &adopted->group_socket, initial->net,
+				&initial->loop.world, err) < 0)
 		return -1;
 	adopted->launch.service = adopted->ddp.service;
 	return 0;

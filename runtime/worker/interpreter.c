@@ -14,6 +14,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/config/words.h"
 #include "lib/system/cache.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
@@ -108,13 +109,12 @@ static int add_interpreter(struct buf *dirs, const char *path, struct error *err
 	return 0;
 }
 
-int interpreter_path(char **out, const struct job *job, struct error *err)
+int interpreter_path(struct opt_texts *environment, const struct job *job, struct error *err)
 {
 	const char *path = getenv("PATH");
 	SCOPED_BUF struct buf dirs = { 0 };
 
 	path = path ? path : "/usr/local/bin:/usr/bin:/bin";
-	*out = NULL;
 	if (job_adopts(job)) {
 		SCOPED_FREE char *launchers =
 			make_scripts(launcher_script, "torchrun", "accelerate", err);
@@ -127,6 +127,6 @@ int interpreter_path(char **out, const struct job *job, struct error *err)
 	    add_interpreter(&dirs, path, err) < 0)
 		return -1;
 	if (dirs.length)
-		*out = xasprintf("PATH=%s%s", dirs.data, path);
+		words_add(environment, "PATH=%s%s", dirs.data, path);
 	return 0;
 }

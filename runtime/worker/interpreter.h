@@ -5,13 +5,14 @@
 
 struct error;
 struct job;
+struct opt_texts;
 
 /*
- * Sets *out to "PATH=...", in which `python` and `python3` are the interpreter of the hosts file,
+ * Adds "PATH=...", in which `python` and `python3` are the interpreter of the hosts file,
  * or in which `python` is `python3` on a host that lacks it. For model.command, it also has
- * `torchrun` and `accelerate`. Sets it to NULL if the present PATH will do, as it always does for
- * --launch without an environment. Caller frees.
+ * `torchrun` and `accelerate`. Adds nothing if the present PATH will do, as it always does for
+ * --launch without an environment.
  */
-int interpreter_path(char **out, const struct job *job, struct error *err);
+int interpreter_path(struct opt_texts *environment, const struct job *job, struct error *err);
 
 #endif

@@ -114,7 +114,6 @@ static void add_ranks(struct opt_texts *environment, const struct rank *rank)
 	const struct net_peer *peers = rank->env->peers;
 	uint32_t world = rank->env->plan->world;
 	size_t host = 0, hosts = 0, here = rank_count_local(rank, world);
-	char threads[32];
 
 	for (uint32_t i = 0; i < world; i++) {
 		hosts += i == 0 || strcmp(peers[i].host, peers[i - 1].host) != 0;
@@ -131,11 +130,11 @@ static void add_ranks(struct opt_texts *environment, const struct rank *rank)
 	add_count(environment, "GROUP_WORLD_SIZE", hosts);
 	add_count(environment, "ROLE_RANK", rank->rank);
 	add_count(environment, "ROLE_WORLD_SIZE", world);
-	snprintf(threads, sizeof(threads), "%zu", limit_cpus() > here ? limit_cpus() / here : 1);
 	if (rank->env->job->params.threads)
 		add_count(environment, "OMP_NUM_THREADS", rank->env->job->params.threads);
-	else
-		add_unless_set(environment, "OMP_NUM_THREADS", threads);
+	else if (!getenv("OMP_NUM_THREADS"))
+		add_count(environment, "OMP_NUM_THREADS",
+			  limit_cpus() > here ? limit_cpus() / here : 1);
 }
 
 /* Libraries that look for an address of their own often find one that other hosts cannot reach. */
@@ -171,7 +170,6 @@ static bool has_accelerator(void)
  * programs must start even without a cache. */
 static int add_modules(struct opt_texts *environment, const struct rank *rank, struct error *err)
 {
-	char *variables[MODULES_VARIABLES] = { 0 };
 	SCOPED_FREE char *modules = modules_install(rank->rank, err);
 
 	if (!modules && job_kind(rank->env->job)->runs_python)
@@ -182,9 +180,7 @@ static int add_modules(struct opt_texts *environment, const struct rank *rank, s
 			 err->text);
 		return 0;
 	}
-	modules_variables(variables, modules, rank->env->job);
-	for (size_t i = 0; i < MODULES_VARIABLES && variables[i]; i++)
-		words_take(environment, variables[i]);
+	modules_variables(environment, modules, rank->env->job);
 	if (job_adopts(rank->env->job)) /* for the scripts of interpreter.c */
 		words_add(environment, "DSTRAIN_STARTUP=%s/startup", modules);
 	return 0;
@@ -274,7 +270,6 @@ static int start(struct launched *launched, struct error *err)
 	struct process_joining program = { .argv = argv,
 					   .directory = params->directory,
 					   .passed = -1 };
-	char *path = NULL;
 
 	for (size_t i = 0; i < params->command.count; i++)
 		argv[i] = params->command.values[i];
@@ -285,10 +280,8 @@ static int start(struct launched *launched, struct error *err)
 	     job_has_outputs(rank->env->job) || launched->adoption) &&
 	    add_modules(&environment, rank, err) < 0)
 		return -1;
-	if (interpreter_path(&path, rank->env->job, err) < 0)
+	if (interpreter_path(&environment, rank->env->job, err) < 0)
 		return -1;
-	if (path)
-		words_take(&environment, path);
 	program.environment = environment.values;
 	if (stand_ins_make(&launched->stand_ins, argv, rank->env->job, err) < 0)
 		return -1;

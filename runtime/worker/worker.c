@@ -125,9 +125,8 @@ static bool has_rank_plan(const struct control_plan *plan)
 static bool computes(const struct control_plan *plan)
 {
 	SCOPED_FREE size_t *slots = survey_slots_parse(plan->probe, plan->world);
-	bool tries = slots;
 
-	return tries || (!plan->bench.collective[0] && !plan->probe[0]);
+	return slots || (!plan->bench.collective[0] && !plan->probe[0]);
 }
 
 static void wait_start(void *arg)
@@ -512,14 +511,11 @@ static void take_all(struct worker *worker, struct control_reader *reader)
 	struct error err;
 	int status;
 
-	while ((status = control_next(reader, &frame, &err)) > 0) {
-		status = worker_take(worker, &frame, &err);
-		if (status < 0)
-			break;
-	}
-	if (status < 0) {
-		log_error("%s", err.text);
-		_exit(1);
+	while ((status = control_next(reader, &frame, &err)) != 0) {
+		if (status < 0 || worker_take(worker, &frame, &err) < 0) {
+			log_error("%s", err.text);
+			_exit(1);
+		}
 	}
 }
 

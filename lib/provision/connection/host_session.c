@@ -14,6 +14,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/variable.h"
+#include "lib/config/words.h"
 #include "lib/hosts/hosts.h"
 #include "lib/protocol/output_files.h"
 #include "lib/protocol/snapshot.h"
@@ -132,47 +133,46 @@ static char *owner_variable(const struct owner *owner)
 }
 
 /* Adds a variable of the user's, unless an earlier one has its name. */
-static void add_given(const struct host_session *session, char **variables, size_t *count,
+static void add_given(const struct host_session *session, struct opt_texts *all,
 		      const char *variable)
 {
-	if (!is_replaced(session, variable) && variable_find(variables, *count, variable) == *count)
-		variables[(*count)++] = xstrdup(variable);
+	if (!is_replaced(session, variable) &&
+	    variable_find(all->values, all->count, variable) == all->count)
+		words_take(all, xstrdup(variable));
 }
 
-/* Returns the host's variables as "NAME=value", NULL-terminated; `home` is its home directory. The
- * first `*given` come from the user, and a shell must not expand them. */
-static char **variables_new(const struct host_session *session, const char *home, size_t *given)
+/* Adds the host's variables as "NAME=value"; `home` is its home directory. Returns the number of
+ * those from the user, which come first, and which a shell must not expand. */
+static size_t add_variables(struct opt_texts *all, const struct host_session *session,
+			    const char *home)
 {
 	const struct host *host = session->host;
 	const char *python = host->python, *mark = host->local ? NULL : session->mark;
 	const struct json *activation = json_get(session->environment, "variables");
-	char **variables =
-		xcalloc(session->variables.count + host->env_count + json_size(activation) + 6,
-			sizeof(*variables));
-	size_t count = 0;
+	size_t given;
 
 	for (size_t i = 0; i < session->variables.count; i++)
-		add_given(session, variables, &count, session->variables.values[i]);
+		add_given(session, all, session->variables.values[i]);
 	for (size_t i = 0; i < host->env_count; i++)
-		add_given(session, variables, &count, host->env[i]);
-	*given = count;
+		add_given(session, all, host->env[i]);
+	given = all->count;
 	if (host->gpus) /* the numbers are those of nvidia-smi */
-		add_given(session, variables, &count, "CUDA_DEVICE_ORDER=PCI_BUS_ID");
+		add_given(session, all, "CUDA_DEVICE_ORDER=PCI_BUS_ID");
 	for (size_t i = 0; i < json_size(activation); i++)
-		variables[count++] = xasprintf("%s=%s", json_key_at(activation, i),
-					       json_text(json_at(activation, i)));
-	if (python)
-		variables[count++] = python[0] == '~'
-					     ? xasprintf("DSTRAIN_PYTHON=%s%s", home, python + 1)
-					     : xasprintf("DSTRAIN_PYTHON=%s", python);
+		words_add(all, "%s=%s", json_key_at(activation, i),
+			  json_text(json_at(activation, i)));
+	if (python && python[0] == '~')
+		words_add(all, "DSTRAIN_PYTHON=%s%s", home, python + 1);
+	else if (python)
+		words_add(all, "DSTRAIN_PYTHON=%s", python);
 	if (host->gpus)
-		variables[count++] = xasprintf("CUDA_VISIBLE_DEVICES=%s", host->gpus);
+		words_add(all, "CUDA_VISIBLE_DEVICES=%s", host->gpus);
 	if (host->owner.given)
-		variables[count++] = owner_variable(&host->owner);
-	variables[count++] = xasprintf("DSTRAIN_RUN=%s", mark ? mark : "");
+		words_take(all, owner_variable(&host->owner));
+	words_add(all, "DSTRAIN_RUN=%s", mark ? mark : "");
 	if (session->rundir)
-		variables[count++] = rundir_variable(session);
-	return variables;
+		words_take(all, rundir_variable(session));
+	return given;
 }
 
 /* `command` has up to two arguments; NULL starts a shell instead of dstrain. */
@@ -183,12 +183,10 @@ static int start_local(const struct host_session *session, const char *command, 
 	SCOPED_FREE char *word = command ? xstrdup(command) : NULL, *home = path_expand("~");
 	char *rest = word;
 	char *argv[] = { command ? program : shell, strsep(&rest, " "), rest, NULL };
-	size_t given;
-	char **variables = variables_new(session, home, &given);
-	int status = process_start(out, argv, variables, err);
+	SCOPED(opt_texts_release) struct opt_texts variables = { 0 };
 
-	argv_free(variables);
-	return status;
+	add_variables(&variables, session, home);
+	return process_start(out, argv, variables.values, err);
 }
 
 /* Keeps the command on one line. shell_add_word would pass some values to printf(1), which need not
@@ -216,8 +214,8 @@ static char *remote_command(const struct host_session *session, const char *comm
 					      "DSTRAIN_NCCL",	  "DSTRAIN_NCCL_TIMEOUT",
 					      "NCCL_DEBUG",	  "NCCL_DEBUG_SUBSYS",
 					      "NCCL_P2P_DISABLE", "DSTRAIN_GPU_TIMEOUT" };
-	size_t given;
-	char **variables = variables_new(session, "$HOME", &given);
+	SCOPED(opt_texts_release) struct opt_texts variables = { 0 };
+	size_t given = add_variables(&variables, session, "$HOME");
 	struct buf text = { 0 };
 
 	for (size_t i = 0; i < ARRAY_SIZE(passed); i++) {
@@ -226,16 +224,15 @@ static char *remote_command(const struct host_session *session, const char *comm
 		if (value && strspn(value, letters) == strlen(value))
 			buf_addf(&text, "export %s=%s; ", passed[i], value);
 	}
-	for (size_t i = 0; variables[i]; i++)
+	for (size_t i = 0; i < variables.count; i++)
 		if (i < given)
-			add_export(&text, variables[i]);
+			add_export(&text, variables.values[i]);
 		else
-			buf_addf(&text, "export \"%s\"; ", variables[i]);
+			buf_addf(&text, "export \"%s\"; ", variables.values[i]);
 	if (command)
 		buf_addf(&text, "exec \"%s\" %s", session->binary, command);
 	else
 		buf_addf(&text, "exec /bin/sh");
-	argv_free(variables);
 	return buf_take(&text);
 }
 

@@ -48,23 +48,22 @@ static void find_static(struct provision_programs *programs, const char *machine
 	/* Installed, and in the source tree. */
 	static const char *const places[] = { "../lib/dstrain", "../build/hosts" };
 	char own[DIGEST_HEX], other[DIGEST_HEX] = "";
-	bool found = false;
 
 	program_build_id(own);
-	for (size_t i = 0; i < ARRAY_SIZE(places) && !found; i++) {
+	for (size_t i = 0; i < ARRAY_SIZE(places); i++) {
 		SCOPED_FREE char *name = path_join(places[i], machine),
 				 *path = program_relative(name);
 		struct stat about;
 
 		if (path)
 			program_build_id_of(other, path);
-		found = path && strcmp(own, other) == 0 && stat(path, &about) == 0;
-		if (found) {
+		if (path && strcmp(own, other) == 0 && stat(path, &about) == 0) {
 			struct provision_program *program = push(programs, machine);
 
 			program->path = xstrdup(path);
 			program->bytes = (uint64_t)about.st_size;
 			name_static(program, own, &about);
+			return;
 		}
 	}
 }

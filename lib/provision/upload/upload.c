@@ -192,7 +192,7 @@ static struct json *update_new(struct rounds *rounds, const struct json *reply)
 	if (json_size(found) == 0)
 		return NULL;
 	request = json_object_new();
-	list = json_array_new();
+	list = json_add_array(request, "versions");
 	for (size_t i = 0; i < json_size(found); i++) {
 		struct json *version = json_clone(json_at(found, i));
 		uint64_t file = json_get_count(version, "file", UINT64_MAX);
@@ -208,7 +208,6 @@ static struct json *update_new(struct rounds *rounds, const struct json *reply)
 		json_add(list, NULL, version);
 	}
 	json_add_text(request, "do", "update");
-	json_add(request, "versions", list);
 	return request;
 }
 
@@ -316,7 +315,8 @@ static void plan_round(struct rounds *rounds)
 
 static struct json *transfer_new(const struct rounds *rounds, size_t host)
 {
-	struct json *request = json_object_new(), *children = json_array_new(), *offsets;
+	struct json *request = json_object_new(), *children = json_add_array(request, "children");
+	struct json *offsets;
 	size_t parent = rounds->tree.nodes[host].parent;
 
 	json_add_text(request, "do", "transfer");
@@ -324,18 +324,16 @@ static struct json *transfer_new(const struct rounds *rounds, size_t host)
 	for (size_t i = 0; i < rounds->upload->count; i++)
 		if (rounds->tree.nodes[i].parent == host)
 			json_add(children, NULL, json_clone(rounds->targets[i].agent.peer));
-	json_add(request, "children", children);
 	if (parent == UPLOAD_NONE)
 		return request;
 	if (parent != UPLOAD_USER)
 		json_add(request, "parent", json_clone(rounds->targets[parent].agent.peer));
-	offsets = json_array_new();
+	offsets = json_add_array(request, "offsets");
 	for (size_t k = 0; k < json_size(rounds->batch); k++)
 		json_add(offsets, NULL,
 			 json_clone(state_of(&rounds->targets[host],
 					     json_count(json_at(rounds->batch, k), 0))));
 	json_add(request, "files", json_clone(rounds->batch));
-	json_add(request, "offsets", offsets);
 	return request;
 }
 

@@ -77,6 +77,12 @@ class Link:
         _, length, body = HEAD.unpack(self._read(HEAD.size))
         return kind.decode(body, self._read(length))
 
+    def receive_descriptor(self) -> int:
+        _, descriptors, _, _ = socket.recv_fds(self.socket, HEAD.size, 1)
+        if not descriptors:
+            os._exit(1)  # the worker has exited
+        return descriptors[0]
+
     def join(self, about: Mapping[str, object], kind: type[Layout]) -> tuple[mmap.mmap, Layout]:
         """Describes the model to the worker. Returns the shared memory and its layout."""
         if self.joined:

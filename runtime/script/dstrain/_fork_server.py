@@ -20,7 +20,6 @@ from typing import TYPE_CHECKING
 
 from . import _connection, _stack
 from ._connection import Link, notify
-from ._messages import HEAD
 
 if TYPE_CHECKING:
     import ast
@@ -88,10 +87,7 @@ class ForkServer:
 
     def __init__(self, text: bytes, path: str, once: bool) -> None:
         assert _connection.current
-        _, descriptors, _, _ = socket.recv_fds(_connection.current.socket, HEAD.size, 1)
-        if not descriptors:
-            os._exit(1)
-        self.worker = socket.socket(fileno=descriptors[0])
+        self.worker = socket.socket(fileno=_connection.current.receive_descriptor())
         self.text = text
         self.path = path
         self.once = once

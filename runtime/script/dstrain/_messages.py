@@ -238,7 +238,6 @@ class DdpFallBack(Message, number=33):
     text: bytes
 
 
-@dataclass
 class DdpReset(Message, number=41):
     pass
 
@@ -274,7 +273,6 @@ class DdpRange(Message, number=135, body="QQdd"):
     action: int
 
 
-@dataclass
 class DdpSuspended(Message, number=136):
     pass
 

@@ -1,13 +1,13 @@
 """The trial of optimizers, and the ranks' agreement on loaded weights."""
 
 import copy
-import types
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 import torch
 
 from dstrain._ddp.loads import Loads
+from dstrain._group.messages import Mail
 from dstrain._group.usage import usage
 from dstrain._torch.optimizer_trial import keeps_average
 
@@ -61,7 +61,9 @@ class Agreement(unittest.TestCase):
         def post(peer, kind, *fields):
             self.sent.append(self.network.submit(self.mails[peer].listeners[kind], rank, *fields))
 
-        return types.SimpleNamespace(rank=rank, listeners={}, exits={}, lost=set(), post=post)
+        mail = object.__new__(Mail)  # without a worker
+        vars(mail).update(rank=rank, listeners={}, exits={}, lost=set(), post=post)
+        return mail
 
     def agree(self, step, *loaded):
         with ThreadPoolExecutor(3) as threads:

@@ -9,6 +9,7 @@ import torch.distributed as dist
 
 from dstrain._ddp.meeting import Meeting
 from dstrain._files.writers import Writers
+from dstrain._group.messages import Mail
 from dstrain._group.survivors import Gap, Survivors, gap_of
 from dstrain._group.usage import usage
 
@@ -27,8 +28,10 @@ class SurvivorsTest(unittest.TestCase):
         def post(peer, kind, *fields):
             self.mails[peer].listeners[kind](rank, *fields)
 
-        return types.SimpleNamespace(rank=rank, hosts=[0, 1, 2], lost=self.lost, exits={},
-                                     listeners={}, post=post)
+        mail = object.__new__(Mail)  # without a worker
+        vars(mail).update(rank=rank, hosts=[0, 1, 2], lost=self.lost, exits={}, listeners={},
+                          post=post)
+        return mail
 
     def gather(self, gap):
         plain = types.SimpleNamespace(ranks=[0, 1, 2])

@@ -5,12 +5,11 @@ from __future__ import annotations
 import contextlib
 import io
 import os
-import socket
 from collections.abc import Iterator
 from typing import Any, BinaryIO
 
 from .._connection import Link
-from .._messages import HEAD, State
+from .._messages import State
 from .standalone import Standalone
 
 PIECE = 1 << 20  # the most bytes in one message
@@ -42,8 +41,6 @@ def writer(link: Link | Standalone) -> Iterator[BinaryIO]:
 def reader(link: Link | Standalone) -> BinaryIO:
     """Opens the file that follows Restore."""
     assert isinstance(link, Link)
-    _, descriptors, _, _ = socket.recv_fds(link.socket, HEAD.size, 1)
-    if not descriptors:
-        os._exit(1)  # the worker has exited
-    os.lseek(descriptors[0], 0, os.SEEK_SET)
-    return os.fdopen(descriptors[0], "rb")
+    descriptor = link.receive_descriptor()
+    os.lseek(descriptor, 0, os.SEEK_SET)
+    return os.fdopen(descriptor, "rb")

@@ -11,7 +11,8 @@ from torch import Tensor
 from .._connection import GRADIENT
 from .._messages import Ready, Summed
 from .._torch import loss_scale
-from .._torch.weights import Buffer, Parameter, Part, Weights, real
+from .._torch.tensors import as_real
+from .._torch.weights import Buffer, Parameter, Part, Weights
 from .run import unpack
 from .worker import Worker
 
@@ -130,7 +131,7 @@ class Gradients:
             at.fill_(-0.0 if gradient is None else 0.0)  # see _is_unused
             return
         part.sparse = gradient.is_sparse
-        gradient = real(gradient.to_dense() if part.sparse else gradient)
+        gradient = as_real(gradient.to_dense() if part.sparse else gradient)
         if part.plain:
             torch.mul(gradient, self._weight, out=at)
         elif self._side is None or not gradient.is_cuda:
@@ -245,7 +246,7 @@ class Gradients:
             if tensor.grad is None or tensor.grad.is_sparse:
                 tensor.grad = torch.empty_like(tensor)
             tensor.grad = tensor.grad.resolve_conj()
-            real(tensor.grad).copy_(at, non_blocking=True)
+            as_real(tensor.grad).copy_(at, non_blocking=True)
 
 
 def sparse(indices: Tensor, values: Tensor, part: Part) -> Tensor:

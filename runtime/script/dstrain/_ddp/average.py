@@ -99,13 +99,12 @@ class Averages:
 
     def note_setting(self) -> None:
         """Keeps the last common weights, from which the next quantised average starts."""
-        equal = self._exchange.sums()
-        if (self._equal and not equal and self._mode & Mode.COMPRESSES
+        if (self._equal and not self._exchange.sums() and self._mode & Mode.COMPRESSES
                 and not self._mode & Mode.ASYNCHRONOUS and not self._exchange.suspended):
             copies = spooled(self.shapes)
             if self._read(copies):
                 self._origin = self.steps, copies
-        self._equal = equal and not self._exchange.suspended
+        self._equal = self._exchange.keeps_equal()
 
     def end_step(self) -> None:
         self.note_setting()
@@ -150,9 +149,7 @@ class Averages:
             self._final |= known
             self._mail.exiting |= not known  # ends a round that is under way
         if known:
-            for peer in self._peers():
-                with contextlib.suppress(OSError, RuntimeError):  # it may have ended
-                    self._mail.post(peer, "left")
+            self._mail.announce(self._group.ranks, "left")
         self.close()
         return known
 
@@ -161,9 +158,6 @@ class Averages:
             self._closed = True
             self._changed.notify_all()
         self._group.shutdown()
-
-    def _peers(self) -> list[int]:
-        return [rank for rank in self._group.ranks if rank != self._mail.rank]
 
     # The background thread.
 
@@ -213,7 +207,7 @@ class Averages:
     def _take_part(self, wanted: int) -> None:
         """A round serves the earliest request. Ranks that want a later step ask again."""
         if wanted != END:
-            for peer in self._peers():
+            for peer in set(self._group.ranks) - {self._mail.rank}:
                 self._mail.post(peer, "average", self._rounds, wanted)
         since, origin = self._origin
         wants, steps, used, equal, origins = self._gather(wanted, self.steps, self.used,

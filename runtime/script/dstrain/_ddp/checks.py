@@ -7,16 +7,19 @@ import json
 import sys
 import time
 import weakref
+from collections.abc import Mapping
 
 from torch import Tensor
 from torch.optim import Optimizer
 
 from .._connection import Warnings
 from .._group import process_group
+from .._group.usage import usage
 from .._group.work import pool
 from .._torch.optimizer_trial import keeps_average
 from .._torch.tensors import Digests, digests, first_difference, real
 from .replica import Replica, Tensors
+from .status import Mode
 
 FIRST_CHECK = 10  # the step
 CHECK_EVERY = 200  # minimum steps between later checks
@@ -51,13 +54,20 @@ class Checks:
         self._next += max(CHECK_EVERY, steps // 8)
         return True
 
-    def compare_weights(self, replicas: dict[str, Replica], steps: int) -> None:
-        """Compares other elements each time, among the ranks that give a replica the same key. The
+    def compare_weights(self, replicas: Mapping[Replica, int], steps: int, differ: bool,
+                        mode: Mode) -> None:
+        """Compares other elements each time. If hosts `differ`, each host's ranks may be equal. The
         first rank stores its digests. Only a background thread waits for the store."""
         self.compares_at = steps + min(max(FIRST_CHECK, steps // 8), COMPARE_EVERY)
-        found = {f"digests/{steps}/{key}": digests((name, _sample(weight, steps))
-                                                   for name, weight in replica.weights())
-                 for key, replica in replicas.items()}
+        found = {}
+        for replica, number in replicas.items():
+            mail = process_group.mail()
+            ranks = [rank for rank in getattr(replica.group, "ranks", ())
+                     if not differ or mail.hosts[rank] == mail.hosts[mail.rank]]
+            if len(ranks) > 1 and not replica.joins() and (
+                    not differ or (mode & Mode.HOST_SUMS and not replica.is_sharded)):
+                found[f"digests/{steps}/{number}/{hash(tuple(ranks))}"] = digests(
+                    (name, _sample(weight, steps)) for name, weight in replica.weights())
         outdated, self._keys = self._keys, list(found)
         pool.start(lambda: self._compare(found, outdated, steps))
 
@@ -99,7 +109,7 @@ class Checks:
             self._warn("buffers", f"buffer '{name}' changes during training, but this sync "
                        "strategy averages only parameters and the running statistics of "
                        "normalisation layers; each rank keeps its own value")
-        seconds, line = process_group.longest_wait()
+        seconds, line = max(usage.frequent_waits(), default=(0.0, ""))
         if steps <= FIRST_CHECK or seconds <= WAIT_SHARE * (time.monotonic() - self.began):
             return
         remedy = "call it less often"

@@ -161,6 +161,10 @@ class Exchange:
         """Returns whether all ranks apply the same update in this step."""
         return not self._step.flags & DIFFERS
 
+    def keeps_equal(self) -> bool:
+        """Like `sums`, but False while a lost rank makes the steps local."""
+        return self.sums() and not self.suspended
+
     def is_bypassed(self) -> bool:
         """Returns whether the process group must sum this step's gradients, in their own type."""
         return bool(self._step.flags & SUMS_ITSELF)

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import collections
-import contextlib
-import functools
 import threading
 from collections.abc import Callable, Sequence
 
@@ -24,15 +22,10 @@ class Loads:
         self._votes: dict[int, dict[int, bool]] = collections.defaultdict(dict)  # by step and rank
         mail.listeners["loaded"] = self._take
 
-    def _post(self, step: int, has_loaded: bool) -> None:
-        for peer in self._peers:
-            with contextlib.suppress(OSError, RuntimeError):  # it may have ended
-                self._mail.post(peer, "loaded", step, has_loaded)
-
     def _take(self, sender: int, step: int, has_loaded: bool) -> None:
         with self._changed:
             if step <= self.step and step not in self._votes:
-                pool.start(functools.partial(self._post, step, False))
+                pool.start(lambda: self._mail.announce(self._peers, "loaded", step, False))
             self._votes[step][sender] = has_loaded
             self._changed.notify_all()
 
@@ -43,7 +36,7 @@ class Loads:
             if not has_loaded and step not in self._votes:
                 return False
             votes = self._votes[step]
-            self._post(step, has_loaded)
+            self._mail.announce(self._peers, "loaded", step, has_loaded)
             while has_loaded and all(votes.values()) and (
                     missing := self._peers - votes.keys() - self._mail.lost):
                 if self._gives_up() or missing & set(self._mail.exits) - self._mail.lost:

@@ -7,7 +7,6 @@ Each therefore names its current step from a background thread, and all meet aft
 from __future__ import annotations
 
 import collections
-import contextlib
 import threading
 
 from torch._C._distributed_c10d import Store
@@ -31,17 +30,12 @@ class Meeting:
     def _alive(self) -> set[int]:
         return set(range(len(self._mail.hosts))) - self._mail.lost
 
-    def _post(self, number: int, step: int) -> None:
-        for peer in self._alive() - {self._mail.rank}:
-            with contextlib.suppress(OSError, RuntimeError):  # the script is ending
-                self._mail.post(peer, "meeting", number, step)
-
     def _take(self, sender: int, number: int, step: int) -> None:
         with self._changed:
             steps = self._steps[number]
             if self._mail.rank not in steps:
                 own = steps[self._mail.rank] = self._step
-                pool.start(lambda: self._post(number, own))
+                pool.start(lambda: self._mail.announce(self._alive(), "meeting", number, own))
             steps.setdefault(sender, step)
             self._changed.notify_all()
 

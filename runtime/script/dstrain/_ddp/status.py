@@ -14,7 +14,6 @@ class Mode(enum.IntFlag):
     """The strategy's needs from this rank, as in runtime/script/ddp_run.c."""
 
     EXCHANGES = 1  # the worker takes part in every step
-    GRADIENTS = 2  # the strategy may combine or modify gradients
     REPLICATED = 4  # all ranks have the same weights
     LEAVES_MOMENTUM = 8  # the compression scheme applies the momentum
     HOST_SUMS = 16  # the host is one replica; see slices.py

@@ -16,10 +16,13 @@ from .._group.collectives import Collective
 from .._group.work import Job
 from .._torch import loss_scale
 from .._torch.optimizer_state import share_state
+from .._torch.optimizer_trial import keeps_average
 from .._torch.tensors import real
+from .broadcast import fingerprint
 
 BLOCK = 128  # values with a common scale
 LEVELS = 127
+COMPARED = 4096  # elements of each tensor of an optimizer's state
 
 
 def share_states(ranks: Sequence[int] | None, optimizers: list[Optimizer],
@@ -53,6 +56,15 @@ def share_states(ranks: Sequence[int] | None, optimizers: list[Optimizer],
     call = "averaging the weights" if tensors else "averaging the optimizer states"
     group.submit(call, share, None, inline=True).wait()
     group.shutdown()
+
+
+def states_differ(optimizers: list[Optimizer], device: torch.device) -> bool:
+    """Each rank may have saved its own state during local steps, and sums need equal ones."""
+    own = [fingerprint(value.flatten()[:COMPARED], 0)[0] for optimizer in optimizers
+           if optimizer.state and keeps_average(optimizer, device)
+           for state in optimizer.state.values() for value in state.values()
+           if type(value) is Tensor and not value.is_sparse]
+    return len(set(process_group.gather_values("comparing optimizers", sum(own))) - {None}) > 1
 
 
 class Sums:

@@ -31,10 +31,8 @@ from .._messages import Attach, DdpMemory, Failed, Initial, Leave
 from .._patch import patch, when_imported
 from .._torch import loss_scale, private
 from .._torch.optimizer_state import is_adaptive, momentum_of
-from .._torch.optimizer_trial import MARK, keeps_average
+from .._torch.optimizer_trial import MARK
 from .._torch.tensors import capturing, real
-from .average import SMALL
-from .broadcast import fingerprint
 from .checks import Checks
 from .exchange import Exchange
 from .fsdp import Fsdp, Sharded, save_first_replica
@@ -49,7 +47,7 @@ from .slices import Slices
 from .status import Mode, Status
 from .steps import Steps
 from .stop import Stop
-from .sums import Sums, share_states
+from .sums import Sums, share_states, states_differ
 from .view import View
 
 
@@ -337,19 +335,11 @@ class Training:
             self.exchange.begin_step()
         if self.view:
             self.view.averages.note_setting()
-        if self.view and self.mode & Mode.ADAPTS and not replica.is_sharded:
-            self._equalise_states(optimizers, tensors.device)
-        if not self.mode & Mode.REPLICATED:
-            process_group.watch_waits()
-
-    def _equalise_states(self, optimizers: list[Optimizer], device: torch.device) -> None:
-        """Each rank may have saved its own state during local steps, and sums need equal ones."""
-        own = [fingerprint(value.flatten()[:SMALL], 0)[0] for optimizer in optimizers
-               if optimizer.state and keeps_average(optimizer, device)
-               for state in optimizer.state.values() for value in state.values()
-               if type(value) is Tensor and not value.is_sparse]
-        if len(set(process_group.gather_values("comparing optimizers", sum(own))) - {None}) > 1:
+        if (self.view and self.mode & Mode.ADAPTS and not replica.is_sharded
+                and states_differ(optimizers, tensors.device)):
             self._share_states()
+        if not self.mode & Mode.REPLICATED:
+            usage.watch()
 
     def _announce(self, optimizers: list[Optimizer],
                   about: dict[str, object]) -> tuple[mmap.mmap, DdpMemory]:
@@ -469,7 +459,8 @@ class Training:
             self.view.end_step()
         self.steps.count += 1
         if self.steps.count == self.checks.compares_at and not last:
-            self._compare_weights()
+            differ = self.exchange is not None and not self.exchange.keeps_equal()
+            self.checks.compare_weights(self.trained, self.steps.count, differ, self.mode)
         self._check(self.steps.count)
 
     def _verify_averages(self, view: View) -> None:
@@ -481,19 +472,6 @@ class Training:
             view.needs_equal |= not self.checks.may_average(tensors, list(self.optimizers),
                                                             not self.exchange.sums())
 
-    def _compare_weights(self) -> None:
-        """If hosts take local steps, the ranks of each host are still equal."""
-        differ = self.exchange and (self.exchange.suspended or not self.exchange.sums())
-        replicas = {}
-        for replica, number in self.trained.items():
-            mail = process_group.mail()
-            ranks = [rank for rank in getattr(replica.group, "ranks", ())
-                     if not differ or mail.hosts[rank] == mail.hosts[mail.rank]]
-            if len(ranks) > 1 and not replica.joins() and (
-                    not differ or (self.mode & Mode.HOST_SUMS and not replica.is_sharded)):
-                replicas[f"{number}/{hash(tuple(ranks))}"] = replica
-        self.checks.compare_weights(replicas, self.steps.count)
-
     def _check(self, steps: int) -> None:
         for replica in self.fsdp.models.values():
             replica.advise(steps)
@@ -502,9 +480,6 @@ class Training:
             self.checks.averages(self.view.line, steps)
 
     # Unequal batches, and lost ranks.
-
-    def _joins(self) -> bool:
-        return any(replica.joins() for replica in self.trained)
 
     def _sums(self) -> bool:
         return not self.exchange or self.exchange.sums()
@@ -515,7 +490,7 @@ class Training:
             explain("the script does not use DistributedDataParallel", is_wanted=False)
         for shares in self.shares.values():
             obstacle = ""
-            if self._joins():
+            if any(replica.joins() for replica in self.trained):
                 obstacle = JOINS
             elif not self.mode & (Mode.REPLICATED | Mode.ADAPTS):
                 obstacle = "the ranks exchange compressed updates; set compress.target=gradients"

@@ -198,8 +198,7 @@ class Files:
             self._inbox.extend((sender, Entry._make(entry)) for entry in entries)
             self._announced = self._is_behind = True
             if not self.is_eager:
-                with contextlib.suppress(OSError, RuntimeError):
-                    self._mail.post(sender, "files_reply", number, None)
+                self._mail.announce([sender], "files_reply", number, None)
                 return
             kind = "receive"
         self._requests[kind].put((sender, number))
@@ -212,8 +211,7 @@ class Files:
                 try:
                     reply = action()
                 finally:
-                    if sender != self._mail.rank:
-                        self._mail.post(sender, "files_reply", number, reply)
+                    self._mail.announce([sender], "files_reply", number, reply)
 
     def _publish(self, at_barrier: bool = False) -> None:
         assert self._shared and self._watcher

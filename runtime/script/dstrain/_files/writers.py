@@ -6,7 +6,6 @@ writes, such as checkpoints, stay readable.
 
 from __future__ import annotations
 
-import contextlib
 import os
 from typing import TYPE_CHECKING
 
@@ -35,12 +34,6 @@ class Writers(Resolver):
     def _take(self, _: int, name: str) -> None:
         self._foreign.update((name, os.path.dirname(name) + "/"))
 
-    def _post(self, name: str) -> None:
-        self._posted.add(name)
-        for peer in set(range(len(self._mail.hosts))) - self._mail.lost - {self._mail.rank}:
-            with contextlib.suppress(OSError, RuntimeError):  # the script is ending
-                self._mail.post(peer, "wrote", name)
-
     def resolve(self, path: str, access: Access) -> str:
         name = os.path.abspath(path).replace(self._root, "PROJECT", 1)  # hosts have their own roots
         if os.getpid() != self._pid or any(part in name for part in IGNORED):
@@ -54,5 +47,6 @@ class Writers(Resolver):
             raise RuntimeError(usage.refused)
         if (access in ("overwrite", "save", "replace", "append", "update")
                 and self._mail.hosts[self._mail.rank] != 0 and name not in self._posted):
-            self._post(name)
+            self._posted.add(name)
+            self._mail.announce(set(range(len(self._mail.hosts))) - self._mail.lost, "wrote", name)
         return path

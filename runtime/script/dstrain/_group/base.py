@@ -81,8 +81,7 @@ class BaseGroup(dist.ProcessGroup):
         if not self._channel:
             self._channel = self._mail.channel.open(ticks=True)
             if self._count > 1 and all(self._mail.shares[rank] for rank in self.ranks):
-                self._neighbours = connect(Collective(self._channel, *arguments), self._channel,
-                                           self._index, self._count)
+                self._neighbours = connect(Collective(self._channel, *arguments), self._channel)
         if self._neighbours:
             return HostCollective(self._neighbours, *arguments)
         if CONTINUES and len(self.island.hosts) > 1:

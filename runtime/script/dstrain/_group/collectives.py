@@ -148,7 +148,7 @@ class Collective:
         """Encloses the exchanges that give this rank a part of each member."""
         yield
 
-    def _gather_bytes(self, own: bytes, lengths: Sequence[int]) -> list[bytearray]:
+    def gather_bytes(self, own: bytes, lengths: Sequence[int]) -> list[bytearray]:
         buffers = [bytearray(length) for length in lengths]
         self.exchange([[torch.frombuffer(buffer, dtype=torch.uint8)] for buffer in buffers],
                       [[torch.frombuffer(bytearray(own), dtype=torch.uint8)]] * self.count)
@@ -158,9 +158,9 @@ class Collective:
         """Returns each member's JSON value, or None for a lost one. Short values take a single
         exchange."""
         text = json.dumps(value).encode()
-        heads = self._gather_bytes(VALUE.pack(len(text), text), [VALUE.size] * self.count)
+        heads = self.gather_bytes(VALUE.pack(len(text), text), [VALUE.size] * self.count)
         lengths, texts = zip(*map(VALUE.unpack, heads))
-        whole = (self._gather_bytes(text, [max(length, 1) for length in lengths])
+        whole = (self.gather_bytes(text, [max(length, 1) for length in lengths])
                  if max(lengths) > len(texts[0]) else texts)
         return [json.loads(part[:length]) if part[0] else None
                 for part, length in zip(whole, lengths)]

@@ -11,7 +11,6 @@ import time
 from collections.abc import Callable, Sequence
 from typing import NoReturn
 
-import torch
 from torch import Tensor
 
 from .channel import Buffer, Channel, adopt
@@ -41,13 +40,9 @@ class Neighbours:
             sock.close()
 
 
-def connect(collective: Collective, channel: Channel, index: int, count: int) -> Neighbours | None:
+def connect(collective: Collective, channel: Channel) -> Neighbours | None:
     """A collective. Returns None on all members if one cannot reach another, as in containers."""
-    def gather(own: bytes) -> list[bytes]:
-        rows = torch.empty(count, len(own), dtype=torch.uint8, device="cpu")
-        collective.exchange([[row] for row in rows], [[rows.new_tensor(list(own))]] * count)
-        return [bytes(row) for row in rows.tolist()]
-
+    index, count = collective.index, collective.count
     neighbours = Neighbours(channel, count)
     with socket.socket(socket.AF_UNIX) as listener:
         name = b"\0dstrain-group-" + os.urandom(16).hex().encode()
@@ -55,7 +50,7 @@ def connect(collective: Collective, channel: Channel, index: int, count: int) ->
         listener.listen(count)
         listener.settimeout(CAUSE_S)
         reached = False
-        names = gather(name)
+        names = collective.gather_bytes(name, [len(name)] * count)
         with contextlib.suppress(OSError):
             for member in range(index):
                 sock = neighbours.sockets[member] = socket.socket(socket.AF_UNIX)
@@ -63,7 +58,7 @@ def connect(collective: Collective, channel: Channel, index: int, count: int) ->
                 sock.connect(names[member])
                 sock.sendall(struct.pack("=I", index))
             reached = True
-        if b"\0" in gather(bytes([reached])):
+        if b"\0" in collective.gather_bytes(bytes([reached]), [1] * count):
             return None
         while len(neighbours.sockets) < count - 1:
             sock = listener.accept()[0]

@@ -4,6 +4,7 @@ collectives, from which a waiting rank learns why it is waiting."""
 from __future__ import annotations
 
 import collections
+import contextlib
 import itertools
 import json
 import struct
@@ -67,6 +68,12 @@ class Mail:
 
     def post(self, peer: int, *notice: object) -> None:
         self.channel.request(POST, json.dumps(notice).encode(), peer=peer)
+
+    def announce(self, ranks: Iterable[int], *notice: object) -> None:
+        """Posts to the others among these ranks, as far as they still exist."""
+        for peer in set(ranks) - {self.rank}:
+            with contextlib.suppress(OSError, RuntimeError):
+                self.post(peer, *notice)
 
     def count(self, size: int, seconds: float, flush: bool = False) -> None:
         """Adds collectives that bypass the worker to its statistics."""

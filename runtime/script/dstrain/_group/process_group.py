@@ -39,7 +39,7 @@ from .collectives import Collective, Value
 from .communicator import Communicator, abort_all
 from .messages import Mail
 from .store import Store
-from .usage import CONTINUES, usage
+from .usage import CONTINUES
 
 # A host's ranks wait in NCCL for an exchange or for a rank that evaluates, which have no limit.
 HOST_TIMEOUT = timedelta(days=7)
@@ -98,9 +98,6 @@ class Session:
         while self.groups:
             self.groups.pop().close()
         self.host_group = None
-
-    def on_host(self, ranks: Sequence[int]) -> list[int]:
-        return [rank for rank in ranks if self.mail.hosts[rank] == self.mail.hosts[self.rank]]
 
 
 _session: Session | None = None
@@ -385,7 +382,8 @@ def host_group(device: torch.device | None) -> dist.ProcessGroup | None:
     """Returns an NCCL group of this host's ranks, which the script's own groups do not use. Returns
     None if this rank is alone on its host, or if the default group does not use NCCL."""
     session = _connected()
-    here = session.on_host(range(session.world))
+    hosts = session.mail.hosts
+    here = [rank for rank, host in enumerate(hosts) if host == hosts[session.rank]]
     if len(here) < 2 or not nccl_devices():
         return None
     if not session.host_group:
@@ -398,13 +396,3 @@ def host_group(device: torch.device | None) -> dist.ProcessGroup | None:
 def carries_between_hosts(group: dist.ProcessGroup) -> bool:
     """Returns whether dstrain's connections, and not NCCL, link this group's hosts."""
     return isinstance(group, Group) and not group.nccl and len(group.island.hosts) > 1
-
-
-def watch_waits() -> None:
-    """Starts to attribute the time of collectives to the lines that call them."""
-    usage.watch()
-
-
-def longest_wait() -> tuple[float, str]:
-    """Returns the seconds and "file:line" of the slowest frequent collective; (0, "") if none."""
-    return max(usage.frequent_waits(), default=(0.0, ""))

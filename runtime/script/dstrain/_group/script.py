@@ -17,7 +17,7 @@ from torch.optim import optimizer as optimizers
 
 from .. import _connection
 from .._connection import Link, notify
-from .._messages import HEAD, Failed, Initial, Leave, Memory
+from .._messages import Failed, Initial, Leave, Memory
 from .._patch import patch
 from . import process_group
 from .usage import usage
@@ -93,10 +93,7 @@ def _join(link: Link) -> None:
     link.join({"group": True, "tensors": [("group", False, [1])],
                "software": f"Python {sys.version.split()[0]}, PyTorch {torch.__version__}"}, Memory)
     link.send(Initial())
-    _, descriptors, _, _ = socket.recv_fds(link.socket, HEAD.size, 1)  # waits for all ranks
-    if not descriptors:
-        os._exit(1)  # the worker has exited
-    process_group.connect(socket.socket(fileno=descriptors[0]))
+    process_group.connect(socket.socket(fileno=link.receive_descriptor()))  # waits for all ranks
     set_variables()
     if not torch.cuda.is_available():  # otherwise Accelerate ignores the other ranks
         os.environ.setdefault("ACCELERATE_USE_CPU", "true")

@@ -207,9 +207,9 @@ class Survivors(Collective):
             return mean if sources[0].is_floating_point() else mean.round()
         return torch.zeros_like(sources[0]) if self._gap is Gap.ZERO else sources[0]
 
-    def _gather_bytes(self, own: bytes, lengths: Sequence[int]) -> list[bytearray]:
+    def gather_bytes(self, own: bytes, lengths: Sequence[int]) -> list[bytearray]:
         self._gathers = True
-        buffers = super()._gather_bytes(own, lengths)
+        buffers = super().gather_bytes(own, lengths)
         self._gathers = False
         return [bytearray(len(buffer)) if rank in self._lost else buffer
                 for rank, buffer in zip(self.ranks, buffers)]

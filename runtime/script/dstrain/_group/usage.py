@@ -52,6 +52,7 @@ class Usage:
             self.listener(method, elements)
 
     def watch(self) -> None:
+        """Starts to attribute the time of collectives to the lines that call them."""
         packages = os.path.dirname(os.path.dirname(__file__)), os.path.dirname(torch.__file__)
         self._skipped = (*(package + os.sep for package in packages),
                          contextlib.__file__, copy.__file__, threading.__file__)

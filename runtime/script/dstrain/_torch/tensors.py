@@ -25,15 +25,20 @@ class Digests(TypedDict):
     tensors: dict[str, list[float]]
 
 
+def as_real(tensor: Tensor) -> Tensor:
+    """Views a complex tensor as pairs of real numbers. A lazy conjugate is copied."""
+    return torch.view_as_real(tensor.resolve_conj()) if tensor.is_complex() else tensor
+
+
 def real(tensor: Tensor) -> Tensor:
-    """Returns a real view, of this rank's shard if the tensor has several."""
+    """Returns a real view and never a copy, of this rank's shard if the tensor has several."""
     tensor = getattr(tensor, "_local_tensor", tensor)
     return torch.view_as_real(tensor) if tensor.is_complex() else tensor
 
 
-def pin(tensor: Tensor, device: torch.device | None, owner: object) -> bool:
-    """Page-locks a CPU tensor for faster copies to and from a GPU, until `owner` is freed. Returns
-    False if the driver refuses."""
+def pin(tensor: Tensor, device: torch.device | None, owner: object) -> None:
+    """Page-locks a CPU tensor for faster copies to and from a GPU, until `owner` is freed. The
+    driver may refuse."""
 
     def call(name: str, *args: int) -> int:
         with torch.cuda.device(device):  # CUDA would create a context on the thread's device
@@ -46,12 +51,11 @@ def pin(tensor: Tensor, device: torch.device | None, owner: object) -> bool:
     pid = os.getpid()
     if call("cudaHostRegister", tensor.numel() * tensor.element_size(), 0) == 0:
         weakref.finalize(owner, unpin).atexit = False
-        return True
+        return
     # CUDA reports the error again after the next kernel launch, and PyTorch does not expose
     # cudaGetLastError. Launch a kernel here, so that the error does not reach the script.
     with contextlib.suppress(RuntimeError):
         torch.ones(1, device=device or "cuda")
-    return False
 
 
 def capturing() -> bool:
@@ -87,9 +91,7 @@ def differences(a: Digests, b: Digests, tolerance: float = TOLERANCE) -> Iterato
 
 def _digest(tensor: Tensor) -> list[float]:
     """Returns the precision of the tensor's type, its norm, and SUMS interleaved sums."""
-    tensor = tensor.detach()
-    if tensor.is_complex():
-        tensor = torch.view_as_real(tensor.resolve_conj())
+    tensor = as_real(tensor.detach())
     total = torch.zeros(1 + SUMS, dtype=torch.float64, device="cpu")
     for chunk in tensor.reshape(-1).split(CHUNK):
         values = torch.nn.functional.pad(chunk.float(), (0, -len(chunk) % SUMS))

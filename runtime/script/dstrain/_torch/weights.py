@@ -12,7 +12,7 @@ from torch import Tensor
 from torch.nn import Module
 
 from .._connection import BLOCKS, GRADIENT, OTHER, WEIGHT
-from .tensors import pin
+from .tensors import as_real, pin
 
 LARGE = 1 << 12  # a larger buffer is not sent until it changes
 EXTREME = 2.0**100  # a buffer with larger values is a mask; their sum over ranks could overflow
@@ -25,7 +25,7 @@ class Part:
         self.name = clean(name)
         self.tensor = tensor
         self.dtype = tensor.dtype
-        self.shape = real(tensor).shape
+        self.shape = as_real(tensor).shape
         self.offset = self.end = 0
         self.at: list[Tensor] = []
         self.idle = False  # its gradient is expected to be sparse or zero
@@ -39,7 +39,7 @@ class Part:
                                     offset=4 * (b * block + offset)).view(self.shape)
                    if count else torch.empty(self.shape, dtype=torch.float32, device="cpu")
                    for b in range(BLOCKS)]
-        self.at[WEIGHT].copy_(real(self.tensor.detach()))
+        self.at[WEIGHT].copy_(as_real(self.tensor.detach()))
 
 
 class Parameter(Part):
@@ -70,12 +70,12 @@ class Parameter(Part):
         if self.is_shared():
             self.tensor.data = self.at[block]
         else:
-            real(self.tensor.data).copy_(self.at[block], non_blocking=True)
+            as_real(self.tensor.data).copy_(self.at[block], non_blocking=True)
 
     def fetch(self) -> None:
         # A script that leaves its loop early may convert the model before the last checkpoint.
         if not self.is_shared() and self.tensor.dtype == self.dtype:
-            self.at[WEIGHT].copy_(real(self.tensor.data), non_blocking=True)
+            self.at[WEIGHT].copy_(as_real(self.tensor.data), non_blocking=True)
 
 
 class Buffer(Part):
@@ -182,11 +182,6 @@ class Weights:
     def _wait(self) -> None:
         if self.on_gpu:
             torch.cuda.current_stream().synchronize()
-
-
-def real(tensor: Tensor) -> Tensor:
-    """Views a complex tensor as pairs of real numbers."""
-    return torch.view_as_real(tensor.resolve_conj()) if tensor.is_complex() else tensor
 
 
 def clean(name: str) -> str:
