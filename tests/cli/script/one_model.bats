@@ -68,7 +68,7 @@ agree() { # DIR WORD RANKS
 }
 
 @test "--auto keeps the weights equal for a script that uses them in every step" {
-	run -0 adopt run "--emulate slow.yaml --auto" reads
+	run -0 adopt run "--emulate slow.yaml --auto" reads swaps
 	refute_output --regexp 'its (model|weights)|own weights'
 	assert_equal "$(json '{d["level"] for d in it["decisions"]} - {"exact", "quantised"}' <run/result.json)" "set()"
 }

@@ -236,9 +236,10 @@ class View:
             return
         if self._is_replaced():
             self.needs_equal = True
-            self._warn("replaced", f"the script has changed its weights before {usage.caller()}, "
-                       "so they stay as they are on each rank; to start from the average of all "
-                       "ranks, call eval() first")
+            if not self._exchange.keeps_equal():
+                self._warn("replaced", "the script has changed its weights before "
+                           f"{usage.caller()}, so they stay as they are on each rank; to start "
+                           "from the average of all ranks, call eval() first")
             return
         began = time.monotonic()
         self._settle()
