@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -416,6 +417,20 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 	return start_sync(parts, err);
 }
 
+/* A strategy that distrusts ranks may have too few left for its guarantee. */
+static void advise_survivors(const struct parts *parts)
+{
+	const struct job *job = current_job(parts);
+	const struct sync_strategy *strategy = job_strategy(job);
+	struct sync_conditions conditions = { .ranks = (size_t)parts->world.count };
+	SCOPED_BUF struct buf advice = { 0 };
+
+	if (strategy->payload == SYNC_PAYLOAD_RAW_GRADIENTS && strategy->planning.advise)
+		strategy->planning.advise(job->sync.params, &conditions, &advice);
+	if (advice.length && parts->rank->rank == 0)
+		rank_warn(parts->rank, buf_text(&advice));
+}
+
 int parts_drop_ranks(void *arg, const char *lost, struct error *err)
 {
 	struct parts *parts = arg;
@@ -442,6 +457,7 @@ int parts_drop_ranks(void *arg, const char *lost, struct error *err)
 	if (job_network_check(current_job(parts), (size_t)parts->world.count, err) < 0 ||
 	    net_renew(parts->all, dropped, err) < 0)
 		return -1;
+	advise_survivors(parts);
 	return start_sync(parts, err);
 }
 

@@ -113,6 +113,7 @@ sent() { # FIRST LAST: the payload of these steps
 		"sync=diloco --set sync.period=4 --set sync.delay=2 --set compress=int8"; do
 		rm -rf run
 		run -0 survive "-H three.yaml --set $flags" 1:10
+		[[ $flags != sync=robust ]] || assert_output --partial "too few ranks (2) to detect Byzantine gradients"
 		assert_equal "$flags $(starts) $(steps)" "$flags 1/3 $(seq 30 | xargs)"
 		assert_equal "$(printed run weights 0)" "$(printed run weights 2)"
 		assert_true "$(printed run loss) < 1.5 && $(sent 21 28) > 0"
