@@ -18,4 +18,8 @@ char *scores_loss_rise(const struct json *result);
  * run, which may be NULL, suggests a remedy for a classifier. */
 void scores_warn(const struct json *scores, const struct json *result);
 
+/* `counts` is the member "unmatched" or "dropped" of a census or result, or NULL. Returns a text
+ * such as "9 rows on a, 1 on b", which the caller frees, or NULL if all counts are 0. */
+char *left_out_describe(const struct json *counts);
+
 #endif

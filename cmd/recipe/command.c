@@ -10,14 +10,96 @@
 #include <unistd.h>
 
 #include "cmd/cli/job_flags.h"
-#include "cmd/recipe/launcher.h"
 #include "cmd/recipe/loaded_job.h"
 #include "cmd/recipe/recipe_file.h"
+#include "lib/base/buf.h"
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/config/opt.h"
 #include "lib/system/file.h"
+
+/* Zeroed: the command has no launcher. */
+struct launcher {
+	const char *name; /* borrowed from the command */
+	bool supported;
+	size_t script;		 /* index of the first word after its options; may be the end */
+	unsigned long processes; /* 0: its options have no such number */
+};
+
+/* True if `word`, up to any '=', is in the list. Launchers accept both '-' and '_' in options. */
+static bool is_one_of(const char *word, const char *const *list)
+{
+	size_t length = strcspn(word, "=");
+
+	for (; *list; list++) {
+		size_t i = 0;
+
+		while (i < length && (word[i] == '_' ? '-' : word[i]) == (*list)[i])
+			i++;
+		if (i == length && !(*list)[i])
+			return true;
+	}
+	return false;
+}
+
+/* True if the word names a Python or shell script. */
+static bool launcher_is_script(const char *word)
+{
+	return path_has_suffix(word, ".py") || path_has_suffix(word, ".sh");
+}
+
+/* Reads the options that begin at word `at`. An unknown option is taken to have a value. */
+static void read_options(struct launcher *launcher, char *const *words, size_t count, size_t at)
+{
+	static const char *const counts[] = {
+		"--nproc", "--nproc-per-node", "--num-processes", "--num-gpus", "-np", "-n", NULL
+	};
+	static const char *const flags[] = { "-m",	   "--module",	   "--no-python",
+					     "--run-path", "--standalone", "--use-env",
+					     "--cpu",	   "--multi-gpu",  "--use-fsdp",
+					     NULL };
+
+	for (; at < count && words[at][0] == '-'; at++) {
+		const char *option = words[at], *equals = strchr(option, '=');
+		const char *value = equals ? equals + 1 : "";
+
+		if (!equals && !is_one_of(option, flags) && at + 1 < count &&
+		    words[at + 1][0] != '-' && !launcher_is_script(words[at + 1]))
+			value = words[++at];
+		if (is_one_of(option, counts) && sscanf(value, "%6lu", &launcher->processes) != 1)
+			launcher->processes = 0;
+	}
+	launcher->script = at;
+}
+
+/* A supported launcher may follow other words, as in `python -m` or `uv run`. */
+static struct launcher launcher_find(char *const *words, size_t count)
+{
+	static const char *const refused[] = { "deepspeed", "horovodrun", "mpiexec", "mpirun",
+					       NULL };
+	static const char *const supported[] = { "accelerate-launch",
+						 "accelerate.commands.launch",
+						 "torch.distributed.launch",
+						 "torch.distributed.run",
+						 "torchrun",
+						 NULL };
+
+	for (size_t i = 0; i < count && !launcher_is_script(words[i]); i++) {
+		const char *name = path_base(words[i]);
+		bool subcommand = strcmp(name, "accelerate") == 0 && i + 1 < count &&
+				  strcmp(words[i + 1], "launch") == 0;
+		struct launcher found = { name, subcommand || is_one_of(name, supported), 0, 0 };
+
+		if (found.supported || (i == 0 && is_one_of(name, refused))) {
+			read_options(&found, words, count, i + 1 + subcommand);
+			return found;
+		}
+	}
+	return (struct launcher){ 0 };
+}
 
 static bool is_executable(const char *path)
 {

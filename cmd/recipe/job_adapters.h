@@ -3,6 +3,7 @@
 #define DSTRAIN_CMD_RECIPE_JOB_ADAPTERS_H
 
 struct dataset;
+struct error;
 struct job_load;
 struct model;
 struct opt_texts;
@@ -14,5 +15,10 @@ void job_adapters_set_tokens(struct job_load *load, const struct opt_texts *toke
 void job_adapters_settle(struct job_load *load, const struct dataset *data);
 /* Adds a problem unless model.init_from has exactly the model's adapters. */
 void job_adapters_check_file(struct job_load *load, const struct model *model);
+
+/* Fails if flags or another recipe change model.lora from that of the run in the directory `run`
+ * (may be NULL). Warns if they change model.base. Replaces model.lora.tokens: auto with the run's
+ * tokens. */
+int job_load_check_adapters(struct job_load *load, const char *run, struct error *err);
 
 #endif

@@ -10,7 +10,6 @@
 #include "cmd/cli/job_flags.h"
 #include "cmd/recipe/command.h"
 #include "cmd/recipe/discarded.h"
-#include "cmd/recipe/earlier_defaults.h"
 #include "cmd/recipe/job_mesh.h"
 #include "cmd/recipe/job_paths.h"
 #include "cmd/recipe/job_peft.h"
@@ -24,12 +23,14 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/recipe.h"
+#include "lib/config/setting.h"
 #include "lib/hosts/allocation.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/text/tokenizer_copy.h"
 #include "runtime/job/conflicts.h"
+#include "runtime/job/job_kind.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_parallel.h"
 #include "runtime/job/job_read.h"
@@ -449,6 +450,52 @@ void job_load_set(struct job_load *load, const char *key, const char *value)
 	job_expand(&load->given);
 	settings_set(&load->given, key, value, (struct location){ .file = "plan" });
 	resolve_again(load);
+}
+
+/* This is not a default of recipe version 1, because a new run must ask for seeded noise. */
+static void keep_seeded_noise(struct settings *recorded, const char *section, const char *path)
+{
+	SCOPED_FREE char *scheme = xasprintf("%s.scheme", section);
+	SCOPED_FREE char *noise = xasprintf("%s.noise", section);
+
+	if (recipe_is(recorded, scheme, "dp_sign") && !settings_find(recorded, noise))
+		settings_set(recorded, noise, "seeded", (struct location){ .file = path });
+}
+
+/* A run records every key, so one that lacks a key predates it, and keeps its earlier behaviour.
+ * The added settings borrow `path`. */
+static void keep_earlier_defaults(struct settings *recorded, const char *path)
+{
+	bool text = recipe_is(recorded, "data.format", "text");
+	const struct {
+		bool applies;
+		const char *key, *value;
+	} added[] = {
+		{ true, "version", "1" },
+		{ text, "data.plain", "yes" },
+		{ text, "data.exact_tokens", "no" },
+		{ recipe_is(recorded, "data.format", "images"), "data.xmp", "no" },
+		{ settings_has(recorded, "compress.feedback"), "compress.target", "gradients" },
+		{ settings_has(recorded, "data.format"), "data.shuffle", "full" },
+		{ recipe_is(recorded, "sync.strategy", "ds_sync"), "sync.islands", "none" },
+		{ job_kind_of(recorded) != JOB_KIND_BUILTIN, "outputs_limit", "0" },
+		{ job_kind_of(recorded) == JOB_KIND_COMMAND, "sync.by_host", "no" },
+		{ job_kind_of(recorded) == JOB_KIND_COMMAND, "train.share", "equal" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(added); i++)
+		if (added[i].applies && !settings_find(recorded, added[i].key))
+			settings_set(recorded, added[i].key, added[i].value,
+				     (struct location){ .file = path });
+	keep_seeded_noise(recorded, "compress", path);
+	for (size_t i = 0;; i++) {
+		char rule[48];
+
+		snprintf(rule, sizeof(rule), "compress.rules.%zu", i);
+		if (!settings_has(recorded, rule))
+			break;
+		keep_seeded_noise(recorded, rule, path);
+	}
 }
 
 /* Returns -1 if nothing could be parsed. */

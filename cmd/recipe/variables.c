@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/recipe/launcher.h"
 #include "cmd/recipe/loaded_job.h"
 #include "lib/base/error.h"
 #include "lib/base/mask.h"
@@ -13,9 +12,12 @@
 #include "lib/base/scoped.h"
 #include "lib/config/variable.h"
 #include "lib/hosts/hosts.h"
+#include "lib/system/file.h"
 #include "lib/system/log.h"
 
 #define KEY "env"
+
+enum { CONFIG_BYTES = 16 << 10 };
 
 /* In these lists, each name has a space on both sides. */
 static const char reserved[] =
@@ -156,6 +158,23 @@ static void warn_stored_secret(const char *entry)
 			log_warn("the value of %s will be stored in the run directory; to keep it "
 				 "secret, export it and pass only its name: --env %s",
 				 name, name);
+}
+
+/* Adds a variable that holds this machine's default configuration for Accelerate, if it has one. */
+static void launcher_add_defaults(struct opt_texts *variables)
+{
+	const char *home = getenv("HF_HOME"), *cache = getenv("XDG_CACHE_HOME");
+	SCOPED_FREE char *base = path_expand(home ? home : cache ? cache : "~/.cache");
+	SCOPED_FREE char *path =
+		xasprintf("%s%s/accelerate/default_config.yaml", base, home ? "" : "/huggingface");
+	SCOPED_BUF struct buf text = { 0 };
+
+	if (file_read(&text, path, CONFIG_BYTES, IGNORE_ERROR) == 0) {
+		SCOPED_FREE char *entry =
+			xasprintf("DSTRAIN_ACCELERATE_CONFIG=%s", buf_text(&text));
+
+		opt_texts_add(variables, entry);
+	}
 }
 
 int variables_resolve(struct opt_texts *out, const struct job_load *load, struct error *err)

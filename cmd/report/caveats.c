@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/cli/left_out.h"
 #include "cmd/cli/scores.h"
 #include "cmd/report/subject.h"
 #include "lib/base/error.h"

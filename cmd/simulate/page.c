@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "cmd/report/html.h"
-#include "cmd/report/template.h"
 #include "cmd/simulate/outcome.h"
 #include "cmd/simulate/scenario.h"
 #include "lib/base/buf.h"

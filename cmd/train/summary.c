@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "cmd/cli/left_out.h"
 #include "cmd/cli/next_commands.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"

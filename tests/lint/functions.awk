@@ -19,7 +19,7 @@ BEGIN {
 
 	# These read another program's messages, which child_run returns as the error.
 	may_search["cmd/internal/reach.c ask_python"]
-	may_search["cmd/report/predictions.c run_eval"]
+	may_search["cmd/report/page.c run_eval"]
 	# These only shorten a message, or add a hint to it.
 	may_search["cmd/init.c names_key"]
 	may_search["lib/queue/live.c take_lost"]
