@@ -30,9 +30,29 @@ struct conflict {
 	const char *remedy; /* NULL: that of the second feature */
 };
 
+enum strategy_property {
+	NOISES_UPDATES,
+	LEAVES_RANKS_BEHIND,
+	IS_IN_LOCKSTEP,
+	IS_ASYNC,
+	USES_HEAD,
+	CHOOSES_SAMPLES,
+	EVALUATES,
+	SCALES_LR,
+	TARGETS_UPDATES,
+	DOES_MORE_THAN_SUM,
+	IS_RELAXED,
+	LACKS_AGGREGATE,
+	SENDS_RAW_WEIGHTS,
+	USES_AGGREGATORS,
+	SENDS_RAW_GRADIENTS,
+	SENDS_TO_SINGLE_RANKS,
+	SENDS_DELTAS,
+};
+
 /* Features that are not supported by any strategy with some property. */
 struct limit {
-	bool (*applies)(const struct job *job);
+	enum strategy_property property;
 	uint64_t excludes;
 	const char *reason, *alternative; /* both may be NULL */
 	const char *condition;		  /* the options that cause the property; may be NULL */
@@ -49,32 +69,6 @@ static const void *data_option(const struct job *job, const char *key, enum opt_
 	return NULL;
 }
 
-static bool has_script(const struct job *job)
-{
-	return job->script.file;
-}
-
-static bool is_pretrained(const struct job *job)
-{
-	return job->base;
-}
-
-static bool is_unsplittable(const struct job *job)
-{
-	return !job->model.entry || job->layers.count ||
-	       !PART_AS(&job->model, struct preset)->splits;
-}
-
-static bool has_separate_shards(const struct job *job)
-{
-	return job->shard.kind != SHARD_IID && job->shard.kind != SHARD_HOSTS;
-}
-
-static bool lacks_summary(const struct job *job)
-{
-	return job->data.entry && !PART_AS(&job->data, struct data_format)->summarise;
-}
-
 static bool has_text_columns(const struct job *job)
 {
 	const struct opt_texts *columns = data_option(job, "text", OPT_TEXTS);
@@ -89,11 +83,6 @@ static bool has_row_groups(const struct job *job)
 	return column && *column;
 }
 
-static bool augments(const struct job *job)
-{
-	return job->loader_params.augment.crop || job->loader_params.augment.flip;
-}
-
 static bool is_version1(const struct job *job)
 {
 	const size_t *version = data_option(job, "version", OPT_COUNT);
@@ -101,239 +90,78 @@ static bool is_version1(const struct job *job)
 	return job->params.version == 1 || (version && *version == 1);
 }
 
-static bool leaves_cpu(const struct job *job)
-{
-	return job->device.entry && strcmp(job->device.entry->name, "cpu") != 0;
-}
-
-static bool updates_matrices(const struct job *job)
-{
-	return job->optimizer.entry && PART_AS(&job->optimizer, struct optimizer)->update_matrix;
-}
-
-static bool clips(const struct job *job)
-{
-	return job->params.clip > 0;
-}
-
-static bool has_micro_batches(const struct job *job)
-{
-	return job->params.micro_batch > 0;
-}
-
-static bool has_class_weights(const struct job *job)
-{
-	return !class_weights_none(&job->params.class_weights);
-}
-
-static bool measures_shares(const struct job *job)
-{
-	return job->params.share == SHARE_MEASURED && !job_adopts(job);
-}
-
-static bool measures_command(const struct job *job)
-{
-	return job->params.share == SHARE_MEASURED && job_adopts(job);
-}
-
-static bool keeps_best(const struct job *job)
-{
-	return job->params.best != BEST_NONE;
-}
-
-static bool has_stages(const struct job *job)
-{
-	return job_stages(job) != 1;
-}
-
-static bool splits_matrices(const struct job *job)
-{
-	return job->parallel.tensor > 1;
-}
-
-static bool shards_state(const struct job *job)
-{
-	return job->parallel.shard != PARALLEL_SHARD_NONE;
-}
-
-static bool orders_ranks(const struct job *job)
-{
-	return job->parallel.order.count > 0;
-}
-
-static bool plans_order(const struct job *job)
-{
-	return job->sync_params.order == SYNC_ORDER_PLANNED;
-}
-
-static bool names_allreduce(const struct job *job)
-{
-	return job->sync_params.allreduce != COLL_AUTO;
-}
-
-static bool is_lossy(const struct job *job, const struct part *scheme)
-{
-	(void)job;
-	return job_scheme_is_lossy(scheme);
-}
-
-static bool is_low_rank(const struct job *job, const struct part *scheme)
-{
-	(void)job;
-	return PART_AS(scheme, struct compressor)->payload == PAYLOAD_FACTORS;
-}
-
-static bool rounds_factors(const struct job *job, const struct part *scheme)
-{
-	(void)job;
-	return job_scheme_rounds_factors(scheme);
-}
-
-static bool is_private(const struct job *job, const struct part *scheme)
-{
-	(void)job;
-	return PART_AS(scheme, struct compressor)->spent;
-}
-
-static bool lacks_steps(const struct job *job, const struct part *scheme)
-{
-	const struct compressor *compressor = PART_AS(scheme, struct compressor);
-
-	return !job->params.steps && compressor->planning.needs_steps &&
-	       compressor->planning.needs_steps(scheme->params);
-}
-
-static bool weights_by_rate(const struct job *job, const struct part *scheme)
-{
-	const struct compress_planning *planning = &PART_AS(scheme, struct compressor)->planning;
-
-	(void)job;
-	return planning->needs_schedule && planning->needs_schedule(scheme->params);
-}
-
-static bool has_rules(const struct job *job)
-{
-	return job->compress_rules.count > 0;
-}
-
-static bool has_feedback(const struct job *job)
-{
-	return job->exchange_params.feedback;
-}
-
-static bool replays(const struct job *job)
-{
-	return job->plan.replay;
-}
-
-static bool emulates(const struct job *job)
-{
-	return job->params.emulate;
-}
-
-static bool corrupts(const struct job *job)
-{
-	return job->fault.kind != FAULT_NONE;
-}
-
-static bool adds_noise(const struct job *job)
-{
-	return fault_is_noisy(&job->fault);
-}
-
-static bool adds_gradient_noise(const struct job *job)
-{
-	return adds_noise(job) && job->sync.entry && job_strategy(job)->only_sums;
-}
-
 const struct feature job_feature_table[FEATURE_COUNT] = {
-	[FEATURE_SCRIPT] = { "model.script", "scripts that import dstrain", "use a built-in model",
-			     has_script },
-	[FEATURE_COMMAND] = { "model.command", "torchrun scripts", "use a built-in model",
-			      job_adopts },
-	[FEATURE_LAUNCH] = { "--launch", "--launch", "remove --launch", job_launches },
-	[FEATURE_PRETRAINED] = { "model.pretrained", "pretrained models", "set model.preset=mlp",
-				 is_pretrained },
+	[FEATURE_SCRIPT] = { "model.script", "scripts that import dstrain",
+			     "use a built-in model" },
+	[FEATURE_COMMAND] = { "model.command", "torchrun scripts", "use a built-in model" },
+	[FEATURE_LAUNCH] = { "--launch", "--launch", "remove --launch" },
+	[FEATURE_PRETRAINED] = { "model.pretrained", "pretrained models", "set model.preset=mlp" },
 	[FEATURE_UNSPLITTABLE] = { "model.preset", "models other than gpt and llama",
-				   "set model.preset to gpt or llama", is_unsplittable },
-	[FEATURE_ON_HOSTS] = { "data.where", "data that stays on the hosts", "remove data.where",
-			       job_data_on_hosts },
-	[FEATURE_SEPARATE_SHARDS] = { "data.shard", "separate shards", "set data.shard to iid",
-				      has_separate_shards },
+				   "set model.preset to gpt or llama" },
+	[FEATURE_ON_HOSTS] = { "data.where", "data that stays on the hosts", "remove data.where" },
+	[FEATURE_SEPARATE_SHARDS] = { "data.shard", "separate shards", "set data.shard to iid" },
 	[FEATURE_OTHER_FORMAT] = { "data.format", "formats other than csv, jsonl and npy",
-				   "convert the files", lacks_summary },
+				   "convert the files" },
 	[FEATURE_TEXT_COLUMNS] = { "data.text", "free-text columns",
-				   "move the columns from data.text to data.omit",
-				   has_text_columns },
+				   "move the columns from data.text to data.omit" },
 	[FEATURE_ROW_GROUPS] = { "data.group", "groups of rows",
-				 "remove data.group, and name the test rows in data.test",
-				 has_row_groups },
-	[FEATURE_AUGMENT] = { "data.augment", "augmentation", "remove data.augment", augments },
+				 "remove data.group, and name the test rows in data.test" },
+	[FEATURE_AUGMENT] = { "data.augment", "augmentation", "remove data.augment" },
 	[FEATURE_VERSION1] = { "version", "the defaults of early releases",
-			       "remove version and data.version", is_version1 },
-	[FEATURE_GPU] = { "train.device", "GPUs", "set train.device=cpu", leaves_cpu },
+			       "remove version and data.version" },
+	[FEATURE_GPU] = { "train.device", "GPUs", "set train.device=cpu" },
 	[FEATURE_MATRIX_OPTIMIZER] = { "train.optimizer", "optimizers of whole matrices",
-				       "use sgd or adamw", updates_matrices },
-	[FEATURE_CLIP] = { "train.clip", "gradient clipping", "remove train.clip", clips },
-	[FEATURE_MICRO_BATCH] = { "train.micro_batch", "micro-batches", "remove train.micro_batch",
-				  has_micro_batches },
+				       "use sgd or adamw" },
+	[FEATURE_CLIP] = { "train.clip", "gradient clipping", "remove train.clip" },
+	[FEATURE_MICRO_BATCH] = { "train.micro_batch", "micro-batches",
+				  "remove train.micro_batch" },
 	[FEATURE_CLASS_WEIGHTS] = { "train.class_weights", "class weights",
-				    "remove train.class_weights", has_class_weights },
+				    "remove train.class_weights" },
 	[FEATURE_MEASURED_SHARES] = { "train.share", "measured batch shares",
-				      "set train.share to equal", measures_shares },
+				      "set train.share to equal" },
 	[FEATURE_COMMAND_SHARES] = { "train.share", "dividing a torchrun script's batches by speed",
-				     "remove train.share", measures_command },
-	[FEATURE_CONTINUE] = { "on_failure", "continuing without lost hosts", "remove on_failure",
-			       job_continues },
-	[FEATURE_BEST] = { "checkpoint.best", "best checkpoints", "set checkpoint.best to none",
-			   keeps_best },
-	[FEATURE_STAGES] = { "parallel.stages", "pipeline stages", "remove parallel.stages",
-			     has_stages },
-	[FEATURE_TENSOR] = { "parallel.tensor", "tensor parallelism", "remove parallel.tensor",
-			     splits_matrices },
+				     "remove train.share" },
+	[FEATURE_CONTINUE] = { "on_failure", "continuing without lost hosts", "remove on_failure" },
+	[FEATURE_BEST] = { "checkpoint.best", "best checkpoints", "set checkpoint.best to none" },
+	[FEATURE_STAGES] = { "parallel.stages", "pipeline stages", "remove parallel.stages" },
+	[FEATURE_TENSOR] = { "parallel.tensor", "tensor parallelism", "remove parallel.tensor" },
 	[FEATURE_SHARDED_STATE] = { "parallel.shard", "sharded optimizer state",
-				    "remove parallel.shard", shards_state, .owns_message = true },
+				    "remove parallel.shard", .owns_message = true },
 	[FEATURE_RANK_ORDER] = { "parallel.order", "a given order of ranks",
-				 "remove parallel.order", orders_ranks },
+				 "remove parallel.order" },
 	[FEATURE_PRIVATE] = { "sync.only", "private layers", "remove sync.only",
-			      job_selects_tensors, .owns_message = true },
-	[FEATURE_PLANNED_ORDER] = { "sync.order", "a planned order", "remove sync.order",
-				    plans_order },
-	[FEATURE_ALLREDUCE] = { "sync.allreduce", "a choice of allreduce", "remove sync.allreduce",
-				names_allreduce },
+			      .owns_message = true },
+	[FEATURE_PLANNED_ORDER] = { "sync.order", "a planned order", "remove sync.order" },
+	[FEATURE_ALLREDUCE] = { "sync.allreduce", "a choice of allreduce",
+				"remove sync.allreduce" },
 	[FEATURE_COMPRESSION] = { "compress.scheme", "compression", "remove the compress section",
-				  .is_scheme = is_lossy, .owns_message = true },
+				  .owns_message = true },
 	[FEATURE_LOW_RANK] = { "compress.scheme", "low-rank compression", "choose another scheme",
-			       .is_scheme = is_low_rank, .owns_message = true },
+			       .owns_message = true },
 	[FEATURE_ROUNDED_FACTORS] = { "compress.bits", "rounding of low-rank factors",
-				      "use bsp, or set compress.bits=32",
-				      .is_scheme = rounds_factors, .owns_message = true },
+				      "use bsp, or set compress.bits=32", .owns_message = true },
 	[FEATURE_PRIVATE_SCHEME] = { "compress.scheme", "differential privacy",
-				     "choose another scheme", .is_scheme = is_private },
+				     "choose another scheme" },
 	[FEATURE_OPEN_SCHEDULE] = { "compress.scheme",
 				    "a scheme that adapts to the length of the run",
-				    "choose another scheme", .is_scheme = lacks_steps },
+				    "choose another scheme" },
 	[FEATURE_RATE_WEIGHTING] = { "compress.scheme", "weighting by the learning rate",
-				     "remove compress.weighting", .is_scheme = weights_by_rate },
-	[FEATURE_AUTO_SCHEME] = { "compress.scheme", "compress.scheme=auto", "name a scheme",
-				  job_chooses_scheme },
-	[FEATURE_RULES] = { "compress.rules", "compression rules", "remove compress.rules",
-			    has_rules },
+				     "remove compress.weighting" },
+	[FEATURE_AUTO_SCHEME] = { "compress.scheme", "compress.scheme=auto", "name a scheme" },
+	[FEATURE_RULES] = { "compress.rules", "compression rules", "remove compress.rules" },
 	[FEATURE_FEEDBACK] = { "compress.feedback", "a choice of error feedback",
-			       "remove compress.feedback", has_feedback },
-	[FEATURE_AUTO] = { "--auto", "--auto", "remove --auto", job_adapts,
+			       "remove compress.feedback" },
+	[FEATURE_AUTO] = { "--auto", "--auto", "remove --auto",
 			   .reason =
 				   "which would put the whole model and all columns on each rank" },
-	[FEATURE_REPLAY] = { "plan.replay", "replayed decisions", "remove plan.replay", replays },
-	[FEATURE_EMULATE] = { "--emulate", "an emulated network", "remove --emulate", emulates },
-	[FEATURE_NCCL] = { "transport.name", "NCCL between hosts", "set transport=tcp",
-			   job_uses_nccl },
-	[FEATURE_CORRUPTION] = { "fault.kind", "corrupted gradients", "remove fault.kind",
-				 corrupts },
+	[FEATURE_REPLAY] = { "plan.replay", "replayed decisions", "remove plan.replay" },
+	[FEATURE_EMULATE] = { "--emulate", "an emulated network", "remove --emulate" },
+	[FEATURE_NCCL] = { "transport.name", "NCCL between hosts", "set transport=tcp" },
+	[FEATURE_CORRUPTION] = { "fault.kind", "corrupted gradients", "remove fault.kind" },
 	[FEATURE_NOISE] = { "fault.aggregate.scale", "noise on the aggregate",
-			    "remove fault.aggregate", adds_noise, .owns_message = true },
+			    "remove fault.aggregate", .owns_message = true },
 	[FEATURE_GRADIENT_NOISE] = { "fault.aggregate.scale", "noise on summed gradients",
-				     "remove fault.aggregate", adds_gradient_noise },
+				     "remove fault.aggregate" },
 	[FEATURE_ELASTIC] = { "--ranks", "elastic training", "remove --ranks",
 			      .reason = "because it needs every host" },
 	[FEATURE_ORPHANS] = { "--orphans", "orphaned workers", "remove --orphans",
@@ -413,172 +241,177 @@ static const struct conflict conflicts[] = {
 	{ FEATURE(ADANET), FEATURE(BEST), "which would select the members on the test data" },
 };
 
-static bool leaves_ranks_behind(const struct job *job)
+static bool has_property(const struct job *job, enum strategy_property property)
 {
-	return job_strategy(job)->async && job_strategy(job)->uses_aggregators;
-}
+	const struct sync_strategy *strategy = job_strategy(job);
 
-static bool is_in_lockstep(const struct job *job)
-{
-	return job_strategy(job)->lockstep;
-}
-
-static bool is_async(const struct job *job)
-{
-	return job_strategy(job)->async;
-}
-
-static bool uses_head(const struct job *job)
-{
-	return job_strategy(job)->uses_head;
-}
-
-static bool chooses_samples(const struct job *job)
-{
-	return job_strategy(job)->compute;
-}
-
-static bool evaluates(const struct job *job)
-{
-	return job_strategy(job)->evaluates;
-}
-
-static bool scales_lr(const struct job *job)
-{
-	return job_strategy(job)->lr_factor;
-}
-
-static bool targets_updates(const struct job *job)
-{
-	return sync_targets_updates(job_strategy(job));
-}
-
-static bool does_more_than_sum(const struct job *job)
-{
-	return !job_strategy(job)->only_sums;
-}
-
-static bool is_relaxed(const struct job *job)
-{
-	return does_more_than_sum(job) && !job_adapts(job);
-}
-
-static bool lacks_aggregate(const struct job *job)
-{
-	return does_more_than_sum(job) && !job_strategy(job)->aggregate;
-}
-
-static bool sends_raw_weights(const struct job *job)
-{
-	return job_strategy(job)->payload == SYNC_PAYLOAD_RAW_WEIGHTS;
-}
-
-static bool uses_aggregators(const struct job *job)
-{
-	return job_strategy(job)->uses_aggregators;
-}
-
-static bool sends_raw_gradients(const struct job *job)
-{
-	return job_strategy(job)->payload == SYNC_PAYLOAD_RAW_GRADIENTS;
-}
-
-static bool sends_to_single_ranks(const struct job *job)
-{
-	enum sync_payload payload = job_strategy(job)->payload;
-
-	return payload == SYNC_PAYLOAD_UPDATES || payload == SYNC_PAYLOAD_NEIGHBOUR_DELTAS;
-}
-
-static bool sends_deltas(const struct job *job)
-{
-	return sync_sends_deltas(job_strategy(job));
-}
-
-static bool noises_updates(const struct job *job)
-{
-	return job_strategy(job)->published;
+	switch (property) {
+	case NOISES_UPDATES: return strategy->published;
+	case LEAVES_RANKS_BEHIND: return strategy->async && strategy->uses_aggregators;
+	case IS_IN_LOCKSTEP: return strategy->lockstep;
+	case IS_ASYNC: return strategy->async;
+	case USES_HEAD: return strategy->uses_head;
+	case CHOOSES_SAMPLES: return strategy->compute;
+	case EVALUATES: return strategy->evaluates;
+	case SCALES_LR: return strategy->lr_factor;
+	case TARGETS_UPDATES: return sync_targets_updates(strategy);
+	case DOES_MORE_THAN_SUM: return !strategy->only_sums;
+	case IS_RELAXED: return !strategy->only_sums && !job_adapts(job);
+	case LACKS_AGGREGATE: return !strategy->only_sums && !strategy->aggregate;
+	case SENDS_RAW_WEIGHTS: return strategy->payload == SYNC_PAYLOAD_RAW_WEIGHTS;
+	case USES_AGGREGATORS: return strategy->uses_aggregators;
+	case SENDS_RAW_GRADIENTS: return strategy->payload == SYNC_PAYLOAD_RAW_GRADIENTS;
+	case SENDS_TO_SINGLE_RANKS:
+		return strategy->payload == SYNC_PAYLOAD_UPDATES ||
+		       strategy->payload == SYNC_PAYLOAD_NEIGHBOUR_DELTAS;
+	case SENDS_DELTAS: return sync_sends_deltas(strategy);
+	}
+	return false;
 }
 
 /* The first row that excludes a feature gives the message. All parts of a divided model must take
  * the same steps, on the same samples. */
 static const struct limit limits[] = {
-	{ noises_updates, FEATURES_PROGRAM | FEATURE(PRIVATE),
+	{ NOISES_UPDATES, FEATURES_PROGRAM | FEATURE(PRIVATE),
 	  "because checkpoints would hold each client's state without noise", NULL,
 	  "sync.noise_multiplier" },
-	{ noises_updates, FEATURE(ELASTIC) | FEATURE(CONTINUE) | FEATURE(ORPHANS),
+	{ NOISES_UPDATES, FEATURE(ELASTIC) | FEATURE(CONTINUE) | FEATURE(ORPHANS),
 	  "because the remaining ranks would exchange their weights without noise", NULL,
 	  "sync.noise_multiplier" },
-	{ noises_updates, FEATURE(BEST) | FEATURE(ADANET),
+	{ NOISES_UPDATES, FEATURE(BEST) | FEATURE(ADANET),
 	  "because scores without noise would select the model", NULL, "sync.noise_multiplier" },
-	{ noises_updates, FEATURES_LAYOUT | FEATURE(PRIVATE_SCHEME) | FEATURE(UNATTENDED),
+	{ NOISES_UPDATES, FEATURES_LAYOUT | FEATURE(PRIVATE_SCHEME) | FEATURE(UNATTENDED),
 	  "because the privacy loss would not be accounted for", NULL, "sync.noise_multiplier" },
-	{ leaves_ranks_behind, FEATURES_LAYOUT | FEATURE(NOISE), "because it is asynchronous",
+	{ LEAVES_RANKS_BEHIND, FEATURES_LAYOUT | FEATURE(NOISE), "because it is asynchronous",
 	  "remove sync.quorum and sync.deadline", "a quorum or a deadline" },
-	{ is_in_lockstep, FEATURES_LAYOUT, "because it uses parameter servers",
+	{ IS_IN_LOCKSTEP, FEATURES_LAYOUT, "because it uses parameter servers",
 	  "use bsp, or diloco on slow links" },
-	{ is_async, FEATURES_LAYOUT, "because it is asynchronous",
+	{ IS_ASYNC, FEATURES_LAYOUT, "because it is asynchronous",
 	  "use bsp, or diloco on slow links" },
-	{ is_async, FEATURE(CONTINUE), "because the ranks have no common steps",
+	{ IS_ASYNC, FEATURE(CONTINUE), "because the ranks have no common steps",
 	  "use bsp, or diloco on slow links" },
-	{ uses_head, FEATURES_PROGRAM,
+	{ USES_HEAD, FEATURES_PROGRAM,
 	  "because it needs the last layer and the labels of a built-in classifier",
 	  "use 'scaffold' or 'fedprox'" },
-	{ uses_head, FEATURES_LAYOUT | FEATURE(PRIVATE),
+	{ USES_HEAD, FEATURES_LAYOUT | FEATURE(PRIVATE),
 	  "because it needs the whole model on each rank", "use another strategy" },
-	{ chooses_samples, FEATURES_PROGRAM | FEATURE(MEASURED_SHARES),
+	{ CHOOSES_SAMPLES, FEATURES_PROGRAM | FEATURE(MEASURED_SHARES),
 	  "because it chooses the samples of each rank", "use 'adpsgd' against stragglers" },
-	{ chooses_samples, FEATURE(ON_HOSTS) | FEATURE(SEPARATE_SHARDS),
+	{ CHOOSES_SAMPLES, FEATURE(ON_HOSTS) | FEATURE(SEPARATE_SHARDS),
 	  "because it needs all samples on every rank", "use 'adpsgd' against stragglers" },
-	{ chooses_samples, FEATURES_LAYOUT | FEATURE(PRIVATE),
+	{ CHOOSES_SAMPLES, FEATURES_LAYOUT | FEATURE(PRIVATE),
 	  "because it needs the whole model on each rank", "use another strategy" },
-	{ evaluates, FEATURE(COMMAND), "because it compares the losses of several models",
+	{ EVALUATES, FEATURE(COMMAND), "because it compares the losses of several models",
 	  "choose another strategy, or use dstrain.attach (see dstrain-script(7))" },
-	{ scales_lr, FEATURE(SCRIPT) | FEATURE(PRIVATE),
+	{ SCALES_LR, FEATURE(SCRIPT) | FEATURE(PRIVATE),
 	  "because it must control the optimizer of the whole model", "set both keys to 1",
 	  "sync.accumulate or sync.lr_factor" },
-	{ targets_updates, FEATURE(SHARDED_STATE) | FEATURE(NOISE),
+	{ TARGETS_UPDATES, FEATURE(SHARDED_STATE) | FEATURE(NOISE),
 	  "because each rank runs its own optimizer", "set compress.target=gradients",
 	  "compressed updates" },
-	{ targets_updates, FEATURE(COMMAND_SHARES), "because each rank runs its own optimizer",
+	{ TARGETS_UPDATES, FEATURE(COMMAND_SHARES), "because each rank runs its own optimizer",
 	  "set compress.target=gradients", "compressed updates" },
-	{ does_more_than_sum, FEATURE(SHARDED_STATE), NULL, "use bsp" },
-	{ does_more_than_sum, FEATURE(RATE_WEIGHTING), NULL,
+	{ DOES_MORE_THAN_SUM, FEATURE(SHARDED_STATE), NULL, "use bsp" },
+	{ DOES_MORE_THAN_SUM, FEATURE(RATE_WEIGHTING), NULL,
 	  "use bsp with compress.target=gradients" },
-	{ is_relaxed, FEATURE(COMMAND_SHARES),
+	{ IS_RELAXED, FEATURE(COMMAND_SHARES),
 	  "because only a sum of gradients can equal that of equal batches", "use bsp or --auto" },
-	{ lacks_aggregate, FEATURE(NOISE), NULL, "use bsp, fedavg, fedprox, scaffold or fedgen" },
-	{ sends_raw_weights, FEATURE(COMPRESSION), NULL, "use 'choco' or 'push_sum_compressed'" },
-	{ uses_aggregators, FEATURE(COMPRESSION), NULL, "use sync.aggregation=allreduce alone",
+	{ LACKS_AGGREGATE, FEATURE(NOISE), NULL, "use bsp, fedavg, fedprox, scaffold or fedgen" },
+	{ SENDS_RAW_WEIGHTS, FEATURE(COMPRESSION), NULL, "use 'choco' or 'push_sum_compressed'" },
+	{ USES_AGGREGATORS, FEATURE(COMPRESSION), NULL, "use sync.aggregation=allreduce alone",
 	  "aggregators, a quorum or a deadline" },
-	{ sends_raw_gradients, FEATURE(COMPRESSION) },
-	{ sends_to_single_ranks, FEATURE(LOW_RANK), "which requires an allreduce" },
-	{ sends_deltas, FEATURE(ROUNDED_FACTORS), "which requires a sum of gradients" },
+	{ SENDS_RAW_GRADIENTS, FEATURE(COMPRESSION) },
+	{ SENDS_TO_SINGLE_RANKS, FEATURE(LOW_RANK), "which requires an allreduce" },
+	{ SENDS_DELTAS, FEATURE(ROUNDED_FACTORS), "which requires a sum of gradients" },
 };
 
-/* Sets *index to the first of the job's schemes that has the feature, if there is one. */
-static bool find_scheme(const struct job *job, const struct feature *feature, size_t *index)
+/* Returns false for the features that do not depend on a scheme. */
+static bool scheme_has(const struct job *job, const struct part *scheme, enum feature_id id)
 {
-	for (*index = 0; feature->is_scheme && job_scheme_at(job, *index); ++*index) {
-		const struct part *scheme = job_scheme_at(job, *index);
+	const struct compressor *compressor = PART_AS(scheme, struct compressor);
+	const struct compress_planning *planning = &compressor->planning;
 
-		if (scheme->entry && feature->is_scheme(job, scheme))
-			return true;
+	switch (id) {
+	case FEATURE_COMPRESSION: return job_scheme_is_lossy(scheme);
+	case FEATURE_LOW_RANK: return compressor->payload == PAYLOAD_FACTORS;
+	case FEATURE_ROUNDED_FACTORS: return job_scheme_rounds_factors(scheme);
+	case FEATURE_PRIVATE_SCHEME: return compressor->spent;
+	case FEATURE_OPEN_SCHEDULE:
+		return !job->params.steps && planning->needs_steps &&
+		       planning->needs_steps(scheme->params);
+	case FEATURE_RATE_WEIGHTING:
+		return planning->needs_schedule && planning->needs_schedule(scheme->params);
+	default: return false;
 	}
+}
+
+/* Sets *index to the first of the job's schemes that has the feature, if there is one. */
+static bool find_scheme(const struct job *job, enum feature_id id, size_t *index)
+{
+	const struct part *scheme;
+
+	for (*index = 0; (scheme = job_scheme_at(job, *index)); ++*index)
+		if (scheme->entry && scheme_has(job, scheme, id))
+			return true;
 	return false;
 }
 
+/* A feature that is neither here nor in scheme_has is a flag that the job does not record. */
 uint64_t job_features(const struct job *job)
 {
+	const bool uses[FEATURE_COUNT] = {
+		[FEATURE_SCRIPT] = job->script.file,
+		[FEATURE_COMMAND] = job_adopts(job),
+		[FEATURE_LAUNCH] = job_launches(job),
+		[FEATURE_PRETRAINED] = job->base,
+		[FEATURE_UNSPLITTABLE] = !job->model.entry || job->layers.count ||
+					 !PART_AS(&job->model, struct preset)->splits,
+		[FEATURE_ON_HOSTS] = job_data_on_hosts(job),
+		[FEATURE_SEPARATE_SHARDS] =
+			job->shard.kind != SHARD_IID && job->shard.kind != SHARD_HOSTS,
+		[FEATURE_OTHER_FORMAT] =
+			job->data.entry && !PART_AS(&job->data, struct data_format)->summarise,
+		[FEATURE_TEXT_COLUMNS] = has_text_columns(job),
+		[FEATURE_ROW_GROUPS] = has_row_groups(job),
+		[FEATURE_AUGMENT] =
+			job->loader_params.augment.crop || job->loader_params.augment.flip,
+		[FEATURE_VERSION1] = is_version1(job),
+		[FEATURE_GPU] = job->device.entry && strcmp(job->device.entry->name, "cpu") != 0,
+		[FEATURE_MATRIX_OPTIMIZER] =
+			job->optimizer.entry &&
+			PART_AS(&job->optimizer, struct optimizer)->update_matrix,
+		[FEATURE_CLIP] = job->params.clip > 0,
+		[FEATURE_MICRO_BATCH] = job->params.micro_batch > 0,
+		[FEATURE_CLASS_WEIGHTS] = !class_weights_none(&job->params.class_weights),
+		[FEATURE_MEASURED_SHARES] = job->params.share == SHARE_MEASURED && !job_adopts(job),
+		[FEATURE_COMMAND_SHARES] = job->params.share == SHARE_MEASURED && job_adopts(job),
+		[FEATURE_CONTINUE] = job_continues(job),
+		[FEATURE_BEST] = job->params.best != BEST_NONE,
+		[FEATURE_STAGES] = job_stages(job) != 1,
+		[FEATURE_TENSOR] = job->parallel.tensor > 1,
+		[FEATURE_SHARDED_STATE] = job->parallel.shard != PARALLEL_SHARD_NONE,
+		[FEATURE_RANK_ORDER] = job->parallel.order.count > 0,
+		[FEATURE_PRIVATE] = job_selects_tensors(job),
+		[FEATURE_PLANNED_ORDER] = job->sync_params.order == SYNC_ORDER_PLANNED,
+		[FEATURE_ALLREDUCE] = job->sync_params.allreduce != COLL_AUTO,
+		[FEATURE_AUTO_SCHEME] = job_chooses_scheme(job),
+		[FEATURE_RULES] = job->compress_rules.count > 0,
+		[FEATURE_FEEDBACK] = job->exchange_params.feedback,
+		[FEATURE_AUTO] = job_adapts(job),
+		[FEATURE_REPLAY] = job->plan.replay,
+		[FEATURE_EMULATE] = job->params.emulate,
+		[FEATURE_NCCL] = job_uses_nccl(job),
+		[FEATURE_CORRUPTION] = job->fault.kind != FAULT_NONE,
+		[FEATURE_NOISE] = fault_is_noisy(&job->fault),
+		[FEATURE_GRADIENT_NOISE] = fault_is_noisy(&job->fault) && job->sync.entry &&
+					   job_strategy(job)->only_sums,
+	};
 	uint64_t used = 0;
 	size_t index;
 
-	for (enum feature_id id = 0; id < FEATURE_COUNT; id++) {
-		const struct feature *feature = &job_feature_table[id];
-
-		if (feature->is_used ? feature->is_used(job) : find_scheme(job, feature, &index))
+	for (enum feature_id id = 0; id < FEATURE_COUNT; id++)
+		if (uses[id] || find_scheme(job, id, &index))
 			used |= FEATURE_BIT(id);
-	}
 	return used;
 }
 
@@ -605,7 +438,7 @@ uint64_t conflicts_of_strategy(const struct job *job)
 	if (job_strategy(job)->method) /* it replaces the passes, which a program runs itself */
 		excluded |= FEATURES_PROGRAM;
 	for (size_t i = 0; i < ARRAY_SIZE(limits); i++)
-		if (limits[i].applies(job))
+		if (has_property(job, limits[i].property))
 			excluded |= limits[i].excludes;
 	return excluded;
 }
@@ -616,7 +449,7 @@ static struct limit find_limit(const struct job *job, enum feature_id id)
 	const struct sync_strategy *strategy = job_strategy(job);
 
 	for (size_t i = 0; i < ARRAY_SIZE(limits); i++)
-		if ((limits[i].excludes & FEATURE_BIT(id)) && limits[i].applies(job))
+		if ((limits[i].excludes & FEATURE_BIT(id)) && has_property(job, limits[i].property))
 			return limits[i];
 	return (struct limit){ .reason = job_feature_table[id].reason,
 			       .alternative = strategy->alternative };
@@ -640,7 +473,8 @@ static void report(const struct conflict_search *search, const struct feature *f
 	struct location location = given ? given->value_location : (struct location){ 0 };
 	size_t index;
 
-	if (given && feature && find_scheme(search->job, feature, &index))
+	if (given && feature &&
+	    find_scheme(search->job, (enum feature_id)(feature - job_feature_table), &index))
 		key = job_scheme_key(search->job, index, search->resolved, &location);
 	if (given) {
 		problems_add(search->problems, location, "%s: %s", key, buf_text(text));

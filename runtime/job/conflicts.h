@@ -17,9 +17,6 @@ struct settings;
 struct feature {
 	const char *key; /* the recipe key or the flag */
 	const char *noun, *remedy;
-	/* At most one is set. A feature with neither is a flag that the job does not record. */
-	bool (*is_used)(const struct job *job);
-	bool (*is_scheme)(const struct job *job, const struct part *scheme);
 	const char *reason; /* for a strategy that has it in `excludes`; may be NULL */
 	bool owns_message;  /* a conflict with the strategy is reported at `key` */
 };

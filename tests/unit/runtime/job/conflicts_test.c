@@ -134,7 +134,9 @@ static void each_example_is_valid_and_has_its_feature(void **state)
 		struct reading reading;
 
 		assert_true(feature->key && feature->noun && feature->remedy);
-		assert_int_equal(!examples[id], !feature->is_used && !feature->is_scheme);
+		assert_int_equal(!examples[id], id == FEATURE_ELASTIC || id == FEATURE_ORPHANS ||
+							id == FEATURE_UNATTENDED ||
+							id == FEATURE_ADANET);
 		if (!examples[id])
 			continue;
 		reading = read_job(examples[id], "");
