@@ -5,43 +5,12 @@
 #include "cmd/cli/flags_read.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
-#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/setting.h"
 #include "runtime/job/job.h"
 
 static const char *const shells[] = { "bash", "zsh", "fish", NULL };
-
-/* Kinds of completion for an operand or the value of a flag. */
-enum offer { OFFER_NOTHING, OFFER_FILES, OFFER_DIRECTORIES, OFFER_WORDS };
-
-static enum offer offer_for(const struct flag *flag)
-{
-	if (flag->opt.choices || flag->completion == OPERAND_KEY ||
-	    flag->completion == OPERAND_ENTRY)
-		return OFFER_WORDS;
-	if (flag->completion == OPERAND_DIRECTORY)
-		return OFFER_DIRECTORIES;
-	return flag->opt.type == OPT_TEXT ? OFFER_FILES : OFFER_NOTHING;
-}
-
-static enum offer offer_operand(const struct command *command)
-{
-	static const enum offer offers[] = { [OPERAND_NONE] = OFFER_NOTHING,
-					     [OPERAND_FILE] = OFFER_FILES,
-					     [OPERAND_DIRECTORY] = OFFER_DIRECTORIES,
-					     [OPERAND_WORD] = OFFER_WORDS,
-					     [OPERAND_CATEGORY] = OFFER_WORDS };
-
-	return offers[command->operand_kind];
-}
-
-static void add_words(struct buf *out, const char *const *words)
-{
-	for (size_t i = 0; words && words[i]; i++)
-		buf_addf(out, "%s%s", out->length ? " " : "", words[i]);
-}
 
 static void add_key(struct opt_texts *keys, const char *prefix, const char *key)
 {
@@ -52,94 +21,81 @@ static void add_key(struct opt_texts *keys, const char *prefix, const char *key)
 }
 
 /* Adds every recipe key in the form that --set takes: "train.epochs=". */
-static void add_recipe_keys(struct buf *out)
+static void add_recipe_keys(struct opt_texts *keys)
 {
-	SCOPED(opt_texts_release) struct opt_texts keys = { 0 };
-
 	for (const struct job_section *s = job_sections; s->prefix; s++) {
 		for (const struct opt *row = s->options; row && row->key; row++)
-			add_key(&keys, s->prefix, row->key);
+			add_key(keys, s->prefix, row->key);
 		if (!s->registry)
 			continue;
-		add_key(&keys, s->prefix, s->key);
+		add_key(keys, s->prefix, s->key);
 		for (size_t i = 0; s->registry->entries[i]; i++)
 			for (const struct opt *row = s->registry->entries[i]->options;
 			     row && row->key; row++)
-				add_key(&keys, s->prefix, row->key);
-	}
-	for (size_t i = 0; i < keys.count; i++)
-		buf_addf(out, "%s%s", out->length ? " " : "", keys.values[i]);
-}
-
-static void add_entries(struct buf *out, const char *category)
-{
-	for (size_t i = 0; job_registries[i]; i++) {
-		if (strcmp(job_registries[i]->category, category) != 0)
-			continue;
-		for (const struct entry *const *at = job_registries[i]->entries; *at; at++)
-			buf_addf(out, "%s%s", out->length ? " " : "", (*at)->name);
+				add_key(keys, s->prefix, row->key);
 	}
 }
 
-/* Words for OFFER_WORDS, separated by blanks; caller releases. */
-static struct buf words_for(const struct flag *flag)
-{
-	struct buf words = { 0 };
-
-	if (flag->completion == OPERAND_KEY)
-		add_recipe_keys(&words);
-	else if (flag->completion == OPERAND_ENTRY)
-		add_entries(&words, flag->opt.key);
-	else
-		add_words(&words, flag->opt.choices);
-	return words;
-}
-
-static struct buf words_operand(const struct command *command)
-{
-	struct buf words = { 0 };
-
-	if (command->operand_kind == OPERAND_CATEGORY)
-		for (size_t i = 0; job_registries[i]; i++)
-			buf_addf(&words, "%s%s", i ? " " : "", job_registries[i]->category);
-	else
-		add_words(&words, command->words);
-	return words;
-}
-
-/* Each shell's syntax, in the order of enum offer. Words go between the last two strings. */
+/* Each shell's syntax, by enum operand_kind. Words go between the last two strings. */
 static const char *const bash_offers[] = { "", "-f", "-d", "-W '", "'" };
 static const char *const zsh_offers[] = { " ", "_files", "_files -/", "(", ")" };
 static const char *const fish_offers[] = { " -x", " -r -F",
 					   " -x -a '(__fish_complete_directories)'", " -x -a '",
 					   "'" };
 
-static void print_offer(const char *const *syntax, enum offer offer, const char *words)
+/* `choices` are for OPERAND_WORD, and `category` is for OPERAND_ENTRY. */
+static void print_offer(const char *const *syntax, enum operand_kind kind,
+			const char *const *choices, const char *category)
 {
-	fputs(syntax[offer], stdout);
-	if (offer == OFFER_WORDS)
-		printf("%s%s", words, syntax[OFFER_WORDS + 1]);
+	SCOPED(opt_texts_release) struct opt_texts words = { 0 };
+
+	if (kind < OPERAND_WORD) {
+		fputs(syntax[kind], stdout);
+		return;
+	}
+	if (kind == OPERAND_KEY)
+		add_recipe_keys(&words);
+	for (size_t i = 0; kind == OPERAND_WORD && choices[i]; i++)
+		opt_texts_add(&words, choices[i]);
+	for (size_t i = 0; job_registries[i]; i++) {
+		const struct registry *registry = job_registries[i];
+
+		if (kind == OPERAND_CATEGORY)
+			opt_texts_add(&words, registry->category);
+		if (kind == OPERAND_ENTRY && strcmp(registry->category, category) == 0)
+			for (const struct entry *const *at = registry->entries; *at; at++)
+				opt_texts_add(&words, (*at)->name);
+	}
+	fputs(syntax[OPERAND_WORD], stdout);
+	for (size_t i = 0; i < words.count; i++)
+		printf("%s%s", i ? " " : "", words.values[i]);
+	fputs(syntax[OPERAND_WORD + 1], stdout);
+}
+
+static void print_values(const char *const *syntax, const struct flag *flag)
+{
+	enum operand_kind kind = flag->opt.choices ? OPERAND_WORD : flag->completion;
+
+	if (kind == OPERAND_NONE && flag->opt.type == OPT_TEXT)
+		kind = OPERAND_FILE;
+	print_offer(syntax, kind, flag->opt.choices, flag->opt.key);
 }
 
 static void bash_command(const struct command *command)
 {
-	SCOPED_BUF struct buf words = words_operand(command);
-
 	printf("\t%s)\n\t\tcase $before in\n", command->name);
 	for (const struct flag *f = NULL; (f = flags_next(command, f));) {
-		SCOPED_BUF struct buf values = words_for(f);
-
 		if (f->opt.type == OPT_BOOL)
 			continue;
 		printf("\t\t--%s", f->opt.key);
 		if (f->letter)
 			printf(" | -%c", f->letter);
 		printf(") offer=(");
-		print_offer(bash_offers, offer_for(f), buf_text(&values));
+		print_values(bash_offers, f);
 		printf(") ;;\n");
 	}
 	printf("\t\t*) offer=(");
-	print_offer(bash_offers, offer_operand(command), buf_text(&words));
+	print_offer(bash_offers, command->operand_kind, command->words, "");
 	printf(") flags='");
 	for (const struct flag *f = NULL; (f = flags_next(command, f));)
 		printf("--%s ", f->opt.key);
@@ -191,8 +147,6 @@ static void zsh_quoted(const char *text)
 
 static void zsh_flag(const struct flag *flag)
 {
-	SCOPED_BUF struct buf words = words_for(flag);
-
 	printf(" \\\n\t\t\t");
 	if (flag->letter)
 		printf("'(-%c --%s)'{-%c,--%s}'", flag->letter, flag->opt.key, flag->letter,
@@ -204,22 +158,20 @@ static void zsh_flag(const struct flag *flag)
 	printf("]");
 	if (flag->opt.type != OPT_BOOL) {
 		printf(":%s:", flag->metavar);
-		print_offer(zsh_offers, offer_for(flag), buf_text(&words));
+		print_values(zsh_offers, flag);
 	}
 	printf("'");
 }
 
 static void zsh_command(const struct command *command)
 {
-	SCOPED_BUF struct buf words = words_operand(command);
-
 	printf("\t%s)\n\t\t_arguments%s", command->name,
 	       command->command_usage ? " -S '*:command:_files'" : "");
 	for (const struct flag *f = NULL; (f = flags_next(command, f));)
 		zsh_flag(f);
 	if (command->operand_kind != OPERAND_NONE) {
 		printf(" \\\n\t\t\t'1:operand:");
-		print_offer(zsh_offers, offer_operand(command), buf_text(&words));
+		print_offer(zsh_offers, command->operand_kind, command->words, "");
 		printf("'");
 	}
 	printf("\n\t\t;;\n");
@@ -251,25 +203,21 @@ static void fish_quoted(const char *text)
 
 static void fish_command(const struct command *command)
 {
-	SCOPED_BUF struct buf words = words_operand(command);
-
 	printf("complete -c dstrain -n __fish_use_subcommand -f -a %s -d '", command->name);
 	fish_quoted(command->summary);
 	printf("'\n");
 	if (command->operand_kind != OPERAND_NONE) {
 		printf("complete -c dstrain -n '__fish_seen_subcommand_from %s'", command->name);
-		print_offer(fish_offers, offer_operand(command), buf_text(&words));
+		print_offer(fish_offers, command->operand_kind, command->words, "");
 		printf("\n");
 	}
 	for (const struct flag *f = NULL; (f = flags_next(command, f));) {
-		SCOPED_BUF struct buf values = words_for(f);
-
 		printf("complete -c dstrain -n '__fish_seen_subcommand_from %s' -l %s",
 		       command->name, f->opt.key);
 		if (f->letter)
 			printf(" -s %c", f->letter);
 		if (f->opt.type != OPT_BOOL)
-			print_offer(fish_offers, offer_for(f), buf_text(&values));
+			print_values(fish_offers, f);
 		printf(" -d '");
 		fish_quoted(f->opt.summary);
 		printf("'\n");
