@@ -219,7 +219,8 @@ static int print_evaluation(const struct trained *trained, const struct job *job
 
 static int eval(const struct flags *common)
 {
-	return trained_run(FLAGS_AS(common, struct trained_flags), print_evaluation);
+	return trained_run(FLAGS_AS(common, struct trained_flags), TRAINED_EVALUATION,
+			   print_evaluation);
 }
 
 #define TO(field) offsetof(struct trained_flags, field)

@@ -77,7 +77,7 @@ static int export(const struct flags *common)
 				     tuned_dtypes[flags->dtype]);
 	if (!is_file && !flags->output)
 		return output_misuse("--format %s needs -o FOLDER", formats[flags->format]);
-	return trained_run_alone(&flags->trained, is_file ? write_file : write_folder);
+	return trained_run(&flags->trained, TRAINED_INFERENCE, is_file ? write_file : write_folder);
 }
 
 #define TO(field) offsetof(struct export_flags, field)

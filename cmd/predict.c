@@ -192,7 +192,8 @@ static int predict(const struct flags *common)
 		return output_misuse(
 			"-o: cannot write %s files; use .csv, or .jsonl for JSON Lines",
 			strrchr(output, '.'));
-	return trained_run_alone(FLAGS_AS(common, struct trained_flags), print_predictions);
+	return trained_run(FLAGS_AS(common, struct trained_flags), TRAINED_INFERENCE,
+			   print_predictions);
 }
 
 #define TO(field) offsetof(struct predict_flags, field)

@@ -56,14 +56,11 @@ struct probe {
 	struct opt_texts names; /* of the ranks */
 };
 
-static int refuse_with(const char *flag, bool given, const char *why, struct error *err)
-{
-	return given ? error_set(err, "'--%s' cannot be combined with '--%s'", flag, why) : 0;
-}
-
 /* Checks flags beyond the range of each. */
 static int check_flags(const struct probe_flags *flags, struct error *err)
 {
+	const char *refused = flags->save ? "save" : flags->against ? "against" : NULL;
+
 	for (size_t i = 0; i < flags->train.job.set.count; i++)
 		if (strncmp(flags->train.job.set.values[i], "transport.", 10) != 0 &&
 		    strncmp(flags->train.job.set.values[i], "transport=", 10) != 0)
@@ -71,14 +68,13 @@ static int check_flags(const struct probe_flags *flags, struct error *err)
 				err,
 				"--set: '%s' has no effect on a probe; only transport.* can be set",
 				flags->train.job.set.values[i]);
-	if (flags->ssh_only && (refuse_with("save", flags->save, "ssh-only", err) < 0 ||
-				refuse_with("against", flags->against, "ssh-only", err) < 0 ||
-				refuse_with("pairs-only", flags->pairs_only, "ssh-only", err) < 0 ||
-				refuse_with("dry-run", flags->train.dry_run, "ssh-only", err) < 0))
-		return -1;
-	if (flags->train.dry_run && (refuse_with("save", flags->save, "dry-run", err) < 0 ||
-				     refuse_with("against", flags->against, "dry-run", err) < 0))
-		return -1;
+	if (!refused && flags->ssh_only)
+		refused = flags->pairs_only	 ? "pairs-only"
+			  : flags->train.dry_run ? "dry-run"
+						 : NULL;
+	if (refused && (flags->ssh_only || flags->train.dry_run))
+		return error_set(err, "'--%s' cannot be combined with '--%s'", refused,
+				 flags->ssh_only ? "ssh-only" : "dry-run");
 	return 0;
 }
 

@@ -55,7 +55,7 @@ static int sample(const struct flags *common)
 		return output_misuse("--chat needs the user's message; pass it with --prompt TEXT");
 	if (flags->system && !flags->chat)
 		return output_misuse("--system needs --chat");
-	return trained_run_alone(&flags->trained, print_sample);
+	return trained_run(&flags->trained, TRAINED_INFERENCE, print_sample);
 }
 
 #define TO(field) offsetof(struct sample_flags, field)

@@ -225,15 +225,14 @@ static void check_launched(struct reading *r)
 /* True if the operands look like a command that lacks the "--" before it. */
 static bool lacks_separator(const struct reading *r)
 {
-	static const char *const programs[] = { "python", "torchrun", "accelerate" };
+	static const char *const programs[] = { "python*", "torchrun*", "accelerate*", NULL };
 	const struct flags *flags = r->flags;
 
 	if (!flags->plain_count || r->ended || (flags->operand_count == 1 && !r->problems.count) ||
 	    strstr(flags->operands[0], ".yaml") || strstr(flags->operands[0], ".yml"))
 		return false;
-	for (size_t i = 0; i < ARRAY_SIZE(programs); i++)
-		if (strncmp(flags->operands[0], programs[i], strlen(programs[i])) == 0)
-			return true;
+	if (path_matches(flags->operands[0], programs, 0))
+		return true;
 	for (size_t i = 0; i < flags->operand_count; i++)
 		if (path_has_suffix(flags->operands[i], ".py") ||
 		    path_has_suffix(flags->operands[i], ".sh"))

@@ -4,14 +4,12 @@
 #include <stdio.h>
 
 #include "cmd/cli/output.h"
-#include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/config/recipe.h"
 #include "lib/config/setting.h"
-#include "lib/rundir/layout.h"
-#include "lib/system/file.h"
+#include "lib/rundir/run_file.h"
 #include "runtime/data/core/data.h"
 
 /* Not a table, because a wrapped command could not be pasted into a shell. */
@@ -54,14 +52,12 @@ static bool is_personalised(const struct settings *recipe)
 
 void next_commands_print(const struct json *result, const char *reported)
 {
-	SCOPED_FREE char *path = path_join(json_get_text(result, "run_dir"), RUNDIR_RECIPE);
 	SCOPED(settings_release) struct settings recipe = { 0 };
-	SCOPED(problems_release) struct problems ignored = { 0 };
 	SCOPED_BUF struct buf out = { 0 };
 
 	/* Only its own script can run the model of a command. Personalised models need --host. */
 	if (!json_get(result, "command") && json_get_count(result, "parameters", 1) &&
-	    recipe_load(&recipe, path, &ignored, IGNORE_ERROR) == 0 && !is_personalised(&recipe))
+	    run_file_recipe(&recipe, json_get_text(result, "run_dir")) && !is_personalised(&recipe))
 		add_model_commands(&out, result, &recipe);
 	add_command(&out, "report", reported, "");
 	printf("\n%s", buf_text(&out));

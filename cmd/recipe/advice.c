@@ -109,13 +109,6 @@ static void advise_on_norm(const struct job_load *load, size_t ranks)
 	}
 }
 
-static void advise_on_transport(const struct job *job, size_t ranks)
-{
-	if (ranks > 1 && job_uses_nccl(job))
-		log_warn("transport=nccl: gradients between hosts are not encrypted; use it only "
-			 "on a network that you trust");
-}
-
 static void advise_on_method(const struct job_load *load, size_t ranks)
 {
 	const struct method *method = job_method(&load->job);
@@ -125,21 +118,6 @@ static void advise_on_method(const struct job_load *load, size_t ranks)
 		method->rules.advise(&load->job, &load->resolved, ranks, &text);
 	if (text.length)
 		log_warn("sync.strategy=%s: %s", load->job.sync.entry->name, buf_text(&text));
-}
-
-static void advise_on_length(const struct job_load *load)
-{
-	if (load->job.params.steps && job_record_is_set(load, "train.epochs"))
-		log_warn("train.epochs is ignored, because train.steps is %zu; change train.steps, "
-			 "or set it to 0 to train by epochs",
-			 load->job.params.steps);
-}
-
-static void advise_on_auto(const struct job_load *load)
-{
-	if (load->has_auto_flag && !job_adapts(&load->job))
-		log_info("--auto: because a flag names the strategy or the compression, the run "
-			 "will not adapt; any remaining choice is made once, at its start");
 }
 
 /* The steps after the last round never reach the model. */
@@ -173,8 +151,13 @@ static void advise_on_privacy(const struct job *job)
 void job_load_advise(const struct job_load *load, size_t ranks)
 {
 	discarded_warn(load);
-	advise_on_auto(load);
-	advise_on_length(load);
+	if (load->has_auto_flag && !job_adapts(&load->job))
+		log_info("--auto: because a flag names the strategy or the compression, the run "
+			 "will not adapt; any remaining choice is made once, at its start");
+	if (load->job.params.steps && job_record_is_set(load, "train.epochs"))
+		log_warn("train.epochs is ignored, because train.steps is %zu; change train.steps, "
+			 "or set it to 0 to train by epochs",
+			 load->job.params.steps);
 	advise_on_strategy(&load->job, ranks);
 	advise_on_method(load, ranks);
 	advise_on_optimizer(&load->job, ranks);
@@ -182,5 +165,7 @@ void job_load_advise(const struct job_load *load, size_t ranks)
 	advise_on_privacy(&load->job);
 	advise_on_rounds(load);
 	advise_on_norm(load, ranks);
-	advise_on_transport(&load->job, ranks);
+	if (ranks > 1 && job_uses_nccl(&load->job))
+		log_warn("transport=nccl: gradients between hosts are not encrypted; use it only "
+			 "on a network that you trust");
 }

@@ -23,7 +23,8 @@
 
 #define KEY "model.lora.tokens"
 
-void job_adapters_set_tokens(struct job_load *load, const struct opt_texts *tokens)
+/* Replaces model.lora.tokens in the job and its recipe. */
+static void set_tokens(struct job_load *load, const struct opt_texts *tokens)
 {
 	struct opt_texts *own = &load->job.model_params.lora_tokens;
 	SCOPED_BUF struct buf list = { 0 };
@@ -78,7 +79,7 @@ void job_adapters_settle(struct job_load *load, const struct dataset *data)
 	}
 	model_free(model);
 	if (chooses)
-		job_adapters_set_tokens(load, &chosen);
+		set_tokens(load, &chosen);
 	load->tokens_settled = true;
 }
 
@@ -133,7 +134,7 @@ int job_load_check_adapters(struct job_load *load, const char *run, struct error
 	recipe = path_join(run, RUNDIR_RECIPE);
 	if (job_load(&before, recipe, &none) == 0) {
 		if (job_lora_chooses_tokens(&load->job))
-			job_adapters_set_tokens(load, &before.job.model_params.lora_tokens);
+			set_tokens(load, &before.job.model_params.lora_tokens);
 		key = changed_lora_key(&before.job, &load->job);
 		if (!key && before.job.model_params.base != load->job.model_params.base)
 			log_warn("model.base differs from the setting that the adapters were "

@@ -6,10 +6,7 @@ struct dataset;
 struct error;
 struct job_load;
 struct model;
-struct opt_texts;
 
-/* Replaces model.lora.tokens in the job and its recipe. */
-void job_adapters_set_tokens(struct job_load *load, const struct opt_texts *tokens);
 /* For a new run, replaces model.lora.tokens: auto with the end tokens that the base has not
  * learned, and warns about those that will not be trained. Only the first call has an effect. */
 void job_adapters_settle(struct job_load *load, const struct dataset *data);

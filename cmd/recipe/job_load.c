@@ -118,16 +118,6 @@ static void emulate(struct settings *given, const char *path)
 		settings_set(given, "hosts", units_format("local:%zu", ranks).text, place);
 }
 
-/* Sets a scalar, because "[2001:db8::5]" is not a list. */
-static void set_hosts(struct settings *given, const char *hosts, const char *source)
-{
-	struct location place = { .file = source };
-
-	settings_remove(given, "hosts");
-	setting_add_value(settings_add(given, "hosts", SETTING_SCALAR, place), hosts,
-			  strlen(hosts));
-}
-
 /* True if the ranks are threads of this process, and cannot run on other hosts. */
 static bool has_threads(const struct settings *given)
 {
@@ -161,7 +151,7 @@ static void use_allocation(struct settings *given)
 	if (!has_threads(given) && (here || !settings_has(given, "hosts")))
 		hosts = allocation_hosts(NULL, here);
 	if (hosts)
-		set_hosts(given, hosts, "batch job");
+		recipe_set_text(given, "hosts", hosts, (struct location){ .file = "batch job" });
 }
 
 /* True for the hosts that a queue gives the run for now: the recipe keeps those that it was added
@@ -276,7 +266,8 @@ static void read_flags(struct job_load *load, const struct job_flags *flags)
 	if (flags->emulate)
 		emulate(&load->given, flags->emulate);
 	if (flags->hosts && !is_part(flags->hosts))
-		set_hosts(&load->given, flags->hosts, "--hosts");
+		recipe_set_text(&load->given, "hosts", flags->hosts,
+				(struct location){ .file = "--hosts" });
 	spelling_rewrite_values(&load->given, &load->problems);
 	if (load->allocated)
 		use_allocation(&load->given);
@@ -552,9 +543,7 @@ int job_load_resumed(struct job_load *load, const char *path, const struct flags
 int job_load_text(struct job_load *load, const char *text, const char *name,
 		  const struct job_flags *flags)
 {
-	struct error err;
-
-	if (recipe_parse(&load->given, text, strlen(text), name, &load->problems, &err) < 0)
+	if (recipe_parse(&load->given, text, strlen(text), name, &load->problems, IGNORE_ERROR) < 0)
 		return -1;
 	return check_recipe(load, name, flags);
 }

@@ -35,16 +35,9 @@ static const char *value_of(const struct settings *settings, const char *key)
 	return setting && setting->count && setting->values[0][0] ? setting->values[0] : NULL;
 }
 
-/* Unlike settings_set, never takes the text for a list. */
-static void set_text(struct settings *settings, const char *key, const char *text)
-{
-	settings_remove(settings, key);
-	setting_add_value(settings_add(settings, key, SETTING_SCALAR, derived), text, strlen(text));
-}
-
 static void set_count(struct settings *settings, const char *key, unsigned long long count)
 {
-	set_text(settings, key, units_format("%llu", count).text);
+	recipe_set_text(settings, key, units_format("%llu", count).text, derived);
 }
 
 static int translate(struct settings *out, const struct json *config, struct error *err)
@@ -153,7 +146,7 @@ static int set_tokenizer(struct settings *given, const char *folder, struct erro
 				 "chat, text or tokens",
 				 name);
 	if (wanted && file_exists(path))
-		set_text(given, "data.tokenizer", path);
+		recipe_set_text(given, "data.tokenizer", path, derived);
 	else if (wanted && strcmp(name, "tokens") != 0)
 		return error_set(
 			err, "'%s' does not exist; name the model's tokenizer with data.tokenizer",
@@ -168,9 +161,9 @@ static int set_files(struct settings *given, const struct hub_model *model, stru
 
 	if (model_folder_weights(&paths, model->folder, err) < 0)
 		return -1;
-	set_text(given, "model.pretrained_folder", model->folder);
+	recipe_set_text(given, "model.pretrained_folder", model->folder, derived);
 	if (!same_value(model->commit, recipe_value(given, "model.pretrained_commit", "")))
-		set_text(given, "model.pretrained_commit", model->commit);
+		recipe_set_text(given, "model.pretrained_commit", model->commit, derived);
 	settings_remove(given, "model.pretrained_weights");
 	weights = settings_add(given, "model.pretrained_weights", SETTING_LIST, derived);
 	for (size_t i = 0; i < paths.count; i++)

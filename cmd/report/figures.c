@@ -123,10 +123,7 @@ static void add_step_time(struct headline **at, const char *label, const struct 
 {
 	double seconds = fact(subject, key);
 
-	if (isnan(seconds))
-		figure_add(at, label, "%s", "");
-	else
-		figure_add(at, label, "%.3g s", seconds);
+	figure_add(at, label, "%s", isnan(seconds) ? "" : units_format("%.3g s", seconds).text);
 }
 
 static void add_cost(struct headline **at, const struct subject *subject)

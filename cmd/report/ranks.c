@@ -106,22 +106,21 @@ static void add_own(const struct rank_lines *r, struct json *to)
 
 static struct json *lines_json(struct rank_lines *r)
 {
-	struct json *json = json_object_new(), *hosts = json_array_new(), *bytes = json_array_new();
+	struct json *json = json_object_new(), *hosts = json_add_array(json, "hosts"), *bytes;
 	const struct json *names = json_get(r->ranks, "hosts");
 	size_t count = json_size(r->lines);
 
 	for (size_t i = 0; i < json_size(names); i++)
 		json_add_text(hosts, NULL, json_text(json_at(names, i)));
-	json_add(json, "hosts", hosts);
 	for (size_t c = 0; c < ARRAY_SIZE(sums); c++) {
 		struct json *values = json_add_array(json, sums[c]);
 
 		for (size_t rank = 0; rank < r->world; rank++)
 			series_add_number(values, mean(r, sums[c], rank, 0, count));
 	}
+	bytes = json_add_array(json, "bytes_sent");
 	for (size_t rank = 0; rank < r->world; rank++)
 		json_add_count(bytes, NULL, (uint64_t)total(r, "bytes_sent", rank, 0, count));
-	json_add(json, "bytes_sent", bytes);
 	if (count)
 		add_own(r, json);
 	json_add(json, "starts", TAKE(r->starts));

@@ -9,6 +9,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
 #include "lib/rundir/metrics_scan.h"
 #include "lib/rundir/result.h"
 
@@ -241,55 +242,35 @@ void series_add_number(struct json *array, double value)
 		json_add_real(array, NULL, value);
 }
 
-static double value_of(const struct series_point *point, size_t column, enum series_kind kind)
-{
-	double value = point->columns[column].value;
-
-	if (!point->columns[column].count)
-		return NAN;
-	return kind == SERIES_SPEED ? 1 / value : value;
-}
-
-static void add_value(struct json *array, double value, enum series_kind kind)
-{
-	if (kind == SERIES_LAST && value >= 0 && value < 0x1p63 && value == floor(value))
-		json_add_count(array, NULL, (uint64_t)value); /* steps and bytes, with all digits */
-	else
-		series_add_number(array, value);
-}
-
-/* Adds the array, if it is useful, and otherwise frees it. */
-static void add_array(struct json *to, const char *key, const char *end, struct json *array,
-		      bool useful)
-{
-	SCOPED_FREE char *name = xasprintf("%s%s", key, end);
-
-	if (useful)
-		json_add(to, name, array);
-	else
-		json_free(array);
-}
-
 static void series_add_column(struct json *to, const struct series *series, size_t c)
 {
+	const char *key = series->table[c].key;
 	enum series_kind kind = series->table[c].kind;
 	bool any = false, varies = false;
-	struct json *value = json_array_new(), *least = json_array_new(), *most = json_array_new();
+	SCOPED_JSON struct json *values = json_array_new();
+	SCOPED_JSON struct json *least = json_array_new(), *most = json_array_new();
 
 	for (size_t i = 0; i < series->count; i++) {
 		const struct series_point *point = &series->points[i];
 		bool has = point->columns[c].count > 0;
+		double value = has ? point->columns[c].value : NAN;
 
 		any |= has;
 		varies |= point->columns[c].least < point->columns[c].most;
-		add_value(value, value_of(point, c, kind), kind);
+		/* Steps and bytes keep all their digits. */
+		if (kind == SERIES_LAST && value >= 0 && value < 0x1p63 && value == floor(value))
+			json_add_count(values, NULL, (uint64_t)value);
+		else
+			series_add_number(values, kind == SERIES_SPEED ? 1 / value : value);
 		series_add_number(least, has ? point->columns[c].least : NAN);
 		series_add_number(most, has ? point->columns[c].most : NAN);
 	}
-	varies &= kind == SERIES_RANGE || kind == SERIES_SPEED;
-	add_array(to, series->table[c].key, "", value, any);
-	add_array(to, series->table[c].key, "_min", least, varies);
-	add_array(to, series->table[c].key, "_max", most, varies);
+	if (any)
+		json_add(to, key, TAKE(values));
+	if (varies && (kind == SERIES_RANGE || kind == SERIES_SPEED)) {
+		json_add(to, units_format("%s_min", key).text, TAKE(least));
+		json_add(to, units_format("%s_max", key).text, TAKE(most));
+	}
 }
 
 struct json *series_json(const struct series *series)

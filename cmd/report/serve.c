@@ -115,17 +115,6 @@ static void stop_serving(evutil_socket_t fd, short what, void *arg)
 	event_base_loopbreak(((struct server *)arg)->base);
 }
 
-static int make_token(struct server *server, struct error *err)
-{
-	unsigned char bytes[RANDOM_BYTES];
-
-	if (random_bytes(bytes, sizeof(bytes), err) < 0)
-		return -1;
-	for (size_t i = 0; i < sizeof(bytes); i++)
-		snprintf(server->token + 2 * i, 3, "%02x", (unsigned)bytes[i]);
-	return 0;
-}
-
 static uint16_t port_of(struct evhttp_bound_socket *bound)
 {
 	struct sockaddr_in address = { 0 };
@@ -174,11 +163,14 @@ static int serve_until_signal(struct server *server, struct evhttp *http, uint16
 int serve(const struct page *page, uint16_t port, struct error *err)
 {
 	struct server server = { .page = page };
+	unsigned char bytes[RANDOM_BYTES];
 	struct evhttp *http;
 	int status;
 
-	if (make_token(&server, err) < 0)
+	if (random_bytes(bytes, sizeof(bytes), err) < 0)
 		return -1;
+	for (size_t i = 0; i < sizeof(bytes); i++)
+		snprintf(server.token + 2 * i, 3, "%02x", (unsigned)bytes[i]);
 	server.base = event_base_new();
 	http = server.base ? evhttp_new(server.base) : NULL;
 	status = http ? serve_until_signal(&server, http, port, err)

@@ -1,16 +1,24 @@
 /* The options of an elastic run, recorded in its directory for `resume` and `attach`. */
 #include "cmd/train/terms.h"
 
-#include <stdlib.h>
-
 #include "cmd/cli/train_flags.h"
 #include "lib/base/error.h"
+#include "lib/base/fields.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/log.h"
+
+static const struct field fields[] = {
+	JSON_FIELD(terms, ranks, "ranks"),
+	JSON_FIELD(terms, patience_s, "patience_s"),
+	JSON_FIELD(terms, orphans_s, "orphans_s"),
+	JSON_FIELD(terms, notify, "notify"),
+	JSON_FIELD(terms, alert, "alert"),
+	JSON_FIELD(terms, alert_s, "alert_after_s"),
+	{ 0 },
+};
 
 void terms_record(const struct rundir *rundir, const struct train_flags *flags, const char *ranks)
 {
@@ -39,17 +47,8 @@ static bool terms_parse(struct terms *out, const char *run_dir, const char *name
 	SCOPED_JSON struct json *json = run_file_json(run_dir, name);
 
 	*out = (struct terms){ 0 };
-	if (json_get_text(json, "ranks")) {
-		const char *notify = json_get_text(json, "notify");
-		const char *alert = json_get_text(json, "alert");
-
-		out->ranks = xstrdup(json_get_text(json, "ranks"));
-		out->notify = notify ? xstrdup(notify) : NULL;
-		out->alert = alert ? xstrdup(alert) : NULL;
-		out->alert_s = json_get_real(json, "alert_after_s", 0);
-		out->patience_s = json_get_real(json, "patience_s", 0);
-		out->orphans_s = json_get_real(json, "orphans_s", 0);
-	}
+	if (json_get_text(json, "ranks"))
+		fields_get_json(out, fields, json);
 	return out->ranks;
 }
 
@@ -62,8 +61,6 @@ bool terms_read(struct terms *out, const char *run_dir)
 
 void terms_release(struct terms *terms)
 {
-	free(terms->ranks);
-	free(terms->notify);
-	free(terms->alert);
+	fields_release(terms, fields);
 	*terms = (struct terms){ 0 };
 }

@@ -122,20 +122,6 @@ static void print_inputs(const struct program_inputs *inputs)
 		       units_show_bytes((double)input->bytes).text);
 }
 
-static struct json *inputs_json(const struct program_inputs *inputs)
-{
-	struct json *list = json_array_new();
-
-	for (size_t i = 0; i < inputs->count; i++) {
-		struct json *input = json_add_object(list, NULL);
-
-		json_add_text(input, "name", inputs->entries[i].pattern);
-		json_add_count(input, "files", inputs->entries[i].files);
-		json_add_count(input, "bytes", inputs->entries[i].bytes);
-	}
-	return list;
-}
-
 void train_directory_print(const struct train *train)
 {
 	if (!train->files.inputs)
@@ -147,10 +133,16 @@ void train_directory_print(const struct train *train)
 
 void train_directory_add_json(const struct train *train, struct json *to)
 {
-	struct json *files;
+	const struct program_inputs *inputs = train->files.inputs;
+	struct json *files, *list = inputs && inputs->count ? json_add_array(to, "inputs") : NULL;
 
-	if (train->files.inputs && train->files.inputs->count)
-		json_add(to, "inputs", inputs_json(train->files.inputs));
+	for (size_t i = 0; list && i < inputs->count; i++) {
+		struct json *input = json_add_object(list, NULL);
+
+		json_add_text(input, "name", inputs->entries[i].pattern);
+		json_add_count(input, "files", inputs->entries[i].files);
+		json_add_count(input, "bytes", inputs->entries[i].bytes);
+	}
 	if (train->files.listed_count == 0)
 		return;
 	files = json_add_array(to, "directory_files");

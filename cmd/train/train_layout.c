@@ -12,6 +12,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
+#include "lib/config/recipe.h"
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_parallel.h"
 
@@ -209,17 +210,6 @@ void train_layout_replicas(struct train *train)
 	}
 }
 
-static void write_counts(struct settings *recipe, const char *key, const struct opt_counts *counts)
-{
-	SCOPED_BUF struct buf text = { 0 };
-
-	buf_addf(&text, "[");
-	for (size_t i = 0; i < counts->count; i++)
-		buf_addf(&text, "%s%zu", i ? "," : "", counts->values[i]);
-	buf_addf(&text, "]");
-	setting_replace(settings_find(recipe, key), buf_text(&text));
-}
-
 void train_layout_recipe(const struct train *train, struct settings *recipe)
 {
 	const struct parallel_params *parallel = &train->load->job.parallel;
@@ -227,8 +217,8 @@ void train_layout_recipe(const struct train *train, struct settings *recipe)
 	if (!train->layout)
 		return;
 	setting_replace(settings_find(recipe, "parallel.stages"), parallel->stages);
-	write_counts(recipe, "parallel.blocks", &parallel->blocks);
-	write_counts(recipe, "parallel.order", &parallel->order);
+	recipe_replace_counts(recipe, "parallel.blocks", &parallel->blocks);
+	recipe_replace_counts(recipe, "parallel.order", &parallel->order);
 }
 
 char *train_layout_describe(const struct train *train)

@@ -1,7 +1,6 @@
 /* Decides whether a run may report an epsilon, and accounts for its private rounds. */
 #include "cmd/train/train_privacy.h"
 
-#include <fnmatch.h>
 #include <math.h>
 #include <string.h>
 
@@ -12,7 +11,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/rundir/history.h"
 #include "lib/rundir/layout.h"
@@ -34,12 +33,11 @@ static void withhold_epsilon(struct train *train, const char *reason)
 static void print_noise(const struct settings *recipe, struct buf *out)
 {
 	static const char *const keys[] = { "compress*.epsilon", "compress*.delta",
-					    "compress*.noise", "compress*.match" };
+					    "compress*.noise", "compress*.match", NULL };
 
 	for (const struct setting *s = recipe->entries; s < recipe->entries + recipe->count; s++)
-		for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
-			if (fnmatch(keys[i], s->key, 0) == 0)
-				buf_addf(out, "%s=%s\n", s->key, s->values[0]);
+		if (path_matches(s->key, keys, 0))
+			buf_addf(out, "%s=%s\n", s->key, s->values[0]);
 }
 
 /* The ranks compute the loss of all steps from the current settings. */

@@ -262,20 +262,3 @@ void train_snapshot_release(struct train *train)
 	buf_release(&snapshot->order);
 	free(TAKE(snapshot->warning));
 }
-
-int train_snapshot_for_eval(struct code_snapshot *out, const struct job *job, const char *run_dir,
-			    struct error *err)
-{
-	SCOPED(code_source_release) struct code_source source = train_snapshot_source(job);
-	SCOPED_BUF struct buf names = { 0 };
-	int status = source.is_script ? code_snapshot_load(out, run_dir, err) : 0;
-
-	if (status < 0)
-		error_prefix(err, "the run's code snapshot is damaged (pass --allow-changes to use "
-				  "the current files)");
-	else if (out->path && code_snapshot_compare(out, &source, &names))
-		log_warn("using the run's code snapshot, without your changes to %s; pass "
-			 "--allow-changes to use the current files",
-			 buf_text(&names));
-	return status;
-}

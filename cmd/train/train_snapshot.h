@@ -23,8 +23,4 @@ void train_snapshot_inputs(const struct train *train, struct inputs *inputs);
 /* Repeats the warning if the run has failed. */
 void train_snapshot_release(struct train *train);
 
-/* Loads the snapshot with which to evaluate a run's script; out->path is NULL if there is none. */
-int train_snapshot_for_eval(struct code_snapshot *out, const struct job *job, const char *run_dir,
-			    struct error *err);
-
 #endif

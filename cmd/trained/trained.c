@@ -85,17 +85,25 @@ static bool read_schema(struct trained *trained, const struct trained_flags *fla
 	return enough;
 }
 
-static void warn_changed_code(const struct code_source *source, const char *run)
+/* Warns if the current files differ from the run's snapshot. `current`: they are used instead. */
+static int load_snapshot(struct code_snapshot *code, const struct code_source *source,
+			 const char *run, bool current, struct error *err)
 {
-	SCOPED(code_snapshot_release) struct code_snapshot code = { 0 };
 	SCOPED_BUF struct buf names = { 0 };
-	struct error why;
 
-	if (code_snapshot_load(&code, run, &why) < 0)
-		log_warn("the run's code snapshot is damaged: %s", why.text);
-	else if (code.path && code_snapshot_compare(&code, source, &names))
-		log_warn("using the current files, which differ from the run's code snapshot: %s",
+	if (code_snapshot_load(code, run, err) < 0) {
+		if (!current)
+			return error_prefix(err, "the run's code snapshot is damaged (pass "
+						 "--allow-changes to use the current files)");
+		log_warn("the run's code snapshot is damaged: %s", err->text);
+	} else if (code->path && code_snapshot_compare(code, source, &names)) {
+		log_warn(current ? "using the current files, which differ from the run's code "
+				   "snapshot: %s"
+				 : "using the run's code snapshot, without your changes to %s; "
+				   "pass --allow-changes to use the current files",
 			 buf_text(&names));
+	}
+	return 0;
 }
 
 static int use_with_snapshot(const struct trained *trained, struct job_load *load,
@@ -107,11 +115,9 @@ static int use_with_snapshot(const struct trained *trained, struct job_load *loa
 	SCOPED(code_snapshot_release) struct code_snapshot code = { 0 };
 	int status = 0;
 
-	if (!current)
-		status = train_snapshot_for_eval(&code, &load->job, trained->run, err);
-	else if (source.is_script && trained->run)
-		warn_changed_code(&source, trained->run);
-	load->job.snapshot = code.path;
+	if (source.is_script && trained->run)
+		status = load_snapshot(&code, &source, trained->run, current, err);
+	load->job.snapshot = current ? NULL : code.path;
 	load->job.private_file = trained->private_file;
 	if (status == 0 && load->job.script.file)
 		status = train_environment_enter(load, current ? NULL : trained->run, err);
@@ -166,7 +172,7 @@ static void suggest_swap(const struct flags *line)
 			 line->operand_count > 2 ? " ..." : "");
 }
 
-static int run_with(const struct trained_flags *flags, bool alone, trained_use *use)
+int trained_run(const struct trained_flags *flags, enum trained_purpose purpose, trained_use *use)
 {
 	SCOPED(trained_release) struct trained trained = { 0 };
 	struct error err;
@@ -175,20 +181,10 @@ static int run_with(const struct trained_flags *flags, bool alone, trained_use *
 	if (status == EXIT_DONE)
 		status = trained_find_private(&trained, flags->host, &err);
 	if (status == EXIT_DONE)
-		status = use_with_job(&trained, flags, alone, use);
+		status = use_with_job(&trained, flags, purpose == TRAINED_INFERENCE, use);
 	else
 		log_error("%s", err.text);
 	if (status == EXIT_USAGE && !trained.recipe)
 		suggest_swap(&flags->common);
 	return status;
-}
-
-int trained_run(const struct trained_flags *flags, trained_use *use)
-{
-	return run_with(flags, false, use);
-}
-
-int trained_run_alone(const struct trained_flags *flags, trained_use *use)
-{
-	return run_with(flags, true, use);
 }

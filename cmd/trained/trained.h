@@ -24,15 +24,15 @@ struct trained_flags {
 typedef int trained_use(const struct trained *trained, const struct job *job,
 			const struct trained_flags *flags, struct error *err);
 
+/* Inference needs no test data, and needs training data only if the model has no stored schema. */
+enum trained_purpose { TRAINED_EVALUATION, TRAINED_INFERENCE };
+
 /*
  * Calls `use` with the model that the first operand names, and the job of its recipe. The operand
  * is a run directory or the name of a run (for its newest valid checkpoint), the directory of a
  * checkpoint (which is verified), or a safetensors file. Returns an exit status, after logging any
  * error. Rejects test data that has changed since training.
  */
-int trained_run(const struct trained_flags *flags, trained_use *use);
-/* Like trained_run, for inference: needs no test data, and needs training data only if the model
- * has no stored schema. */
-int trained_run_alone(const struct trained_flags *flags, trained_use *use);
+int trained_run(const struct trained_flags *flags, enum trained_purpose purpose, trained_use *use);
 
 #endif

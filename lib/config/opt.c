@@ -209,19 +209,16 @@ static const struct setting *effective(const struct opt *row, struct settings *g
 	}
 	if (fallback && !fallback[0] && (row->type == OPT_COUNT || row->type == OPT_SECONDS))
 		return NULL; /* the default "" leaves zero, which need not be in the range */
-	if (fallback) {
-		if (row->type == OPT_COUNTS) {
-			SCOPED_FREE char *list = xasprintf("[%s]", fallback);
+	if (fallback && row->type == OPT_COUNTS) {
+		SCOPED_FREE char *list = xasprintf("[%s]", fallback);
 
-			settings_set(resolved, key, list, nowhere);
-		} else {
-			struct setting *added =
-				settings_add(resolved, key, SETTING_SCALAR, nowhere);
-
-			setting_add_value(added, fallback, strlen(fallback));
-			return added;
-		}
+		settings_set(resolved, key, list, nowhere);
 		return settings_find(resolved, key);
+	}
+	if (fallback) {
+		found = settings_add(resolved, key, SETTING_SCALAR, nowhere);
+		setting_add_value(found, fallback, strlen(fallback));
+		return found;
 	}
 	nowhere.file = given->count ? given->entries[0].place.file : "recipe";
 	settings_add(resolved, key, SETTING_SECTION, nowhere); /* makes the key known */

@@ -44,6 +44,25 @@ int recipe_set(struct settings *recipe, const char *assignment, struct error *er
 	return 0;
 }
 
+void recipe_set_text(struct settings *recipe, const char *key, const char *text,
+		     struct location place)
+{
+	settings_remove(recipe, key);
+	setting_add_value(settings_add(recipe, key, SETTING_SCALAR, place), text, strlen(text));
+}
+
+void recipe_replace_counts(struct settings *recipe, const char *key,
+			   const struct opt_counts *counts)
+{
+	SCOPED_BUF struct buf text = { 0 };
+
+	buf_addf(&text, "[");
+	for (size_t i = 0; i < counts->count; i++)
+		buf_addf(&text, "%s%zu", i ? "," : "", counts->values[i]);
+	buf_addf(&text, "]");
+	setting_replace(settings_find(recipe, key), buf_text(&text));
+}
+
 const char *recipe_value(const struct settings *recipe, const char *key, const char *fallback)
 {
 	const struct setting *setting = settings_find(recipe, key);

@@ -8,6 +8,7 @@
 
 struct error;
 struct opt;
+struct opt_counts;
 
 /* Reads `path`. Returns -1 if it cannot be read or has syntax errors, which are added to `problems`
  * and counted in `err`. Locations borrow `path`. */
@@ -19,6 +20,12 @@ int recipe_parse(struct settings *out, const char *text, size_t length, const ch
 /* Sets a key from "train.epochs=2", the form of --set. */
 int recipe_set(struct settings *recipe, const char *assignment, struct error *err);
 
+/* Replaces or adds a scalar. Unlike settings_set, never takes the text for a list. */
+void recipe_set_text(struct settings *recipe, const char *key, const char *text,
+		     struct location place);
+/* Replaces the value of an existing key with a list. */
+void recipe_replace_counts(struct settings *recipe, const char *key,
+			   const struct opt_counts *counts);
 /* Returns the value of a key that has exactly one, otherwise `fallback`. Borrowed. */
 const char *recipe_value(const struct settings *recipe, const char *key, const char *fallback);
 bool recipe_is(const struct settings *recipe, const char *key, const char *value);

@@ -8,6 +8,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
@@ -281,13 +282,10 @@ static void check_texts(const struct host_options *options, const struct setting
 /* Takes identities, known hosts and variables; the rows of the table read the other texts. */
 static void take_other(struct setting *entry, struct problems *problems)
 {
-	bool known = strncmp(entry->key, "env.", 4) == 0;
+	static const char *const taken[] = { "identity",	   "certificate", "known_hosts",
+					     "global_known_hosts", "env.*",	  NULL };
 
-	for (size_t i = 0; i < ARRAY_SIZE(other_keys) && !known; i++)
-		known = strcmp(entry->key, other_keys[i]) == 0 && strcmp(entry->key, "env") != 0 &&
-			strcmp(entry->key, "ssh") != 0 && strcmp(entry->key, "owner") != 0 &&
-			strcmp(entry->key, "public_ports") != 0;
-	if (!known)
+	if (!path_matches(entry->key, taken, 0))
 		return;
 	entry->used = true;
 	for (size_t i = 0; i < entry->count; i++)

@@ -263,16 +263,14 @@ static char *jump_host(const struct settings *settings)
 			      : xstrndup(last, strcspn(last, ":/"));
 }
 
-/* Names a connection in ControlPath. Caller frees. */
-static char *connection_hash(const char *const parts[5])
+/* Names a connection in ControlPath. */
+static void connection_hash(char hex[DIGEST_HEX], const char *const parts[5])
 {
 	SCOPED_BUF struct buf text = { 0 };
-	char hex[DIGEST_HEX];
 
 	for (size_t i = 0; i < 5; i++)
 		buf_addf(&text, "%s", parts[i]);
 	digest_sha1(hex, buf_text(&text), text.length);
-	return xstrdup(hex);
 }
 
 static void expand_all(struct settings *settings, const struct ssh_given *given, const char *home)
@@ -289,12 +287,12 @@ static void expand_all(struct settings *settings, const struct ssh_given *given,
 	};
 	SCOPED_FREE char *local = ssh_login_name();
 	SCOPED_FREE char *uid = xasprintf("%lu", (unsigned long)geteuid());
-	char machine[256] = "";
+	char machine[256] = "", hash[DIGEST_HEX], old_hash[DIGEST_HEX];
 	const char *address =
 		given->address ? given->address : recipe_value(settings, "address", given->name);
 	const char *user = given->user ? given->user : recipe_value(settings, "user", local);
 	const char *port = given->port ? given->port : recipe_value(settings, "port", "22");
-	SCOPED_FREE char *jump = jump_host(settings), *hash = NULL, *old_hash = NULL;
+	SCOPED_FREE char *jump = jump_host(settings);
 	struct token tokens[] = {
 		{ '%', "%" },
 		{ 'h', address },
@@ -307,16 +305,14 @@ static void expand_all(struct settings *settings, const struct ssh_given *given,
 		{ 'd', home },
 		{ 'l', machine },
 		{ 'j', jump },
-		{ 'C', NULL },
-		{ SSH_TOKEN_OLD_HASH, NULL },
+		{ 'C', hash },
+		{ SSH_TOKEN_OLD_HASH, old_hash },
 		{ 0 },
 	};
 
 	gethostname(machine, sizeof(machine) - 1);
-	hash = connection_hash((const char *[]){ machine, address, port, user, jump });
-	old_hash = connection_hash((const char *[]){ machine, address, port, user, "" });
-	tokens[ARRAY_SIZE(tokens) - 3].text = hash;
-	tokens[ARRAY_SIZE(tokens) - 2].text = old_hash;
+	connection_hash(hash, (const char *[]){ machine, address, port, user, jump });
+	connection_hash(old_hash, (const char *[]){ machine, address, port, user, "" });
 	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
 		expand_setting(settings, rows[i].key, rows[i].parts, tokens, home);
 }

@@ -177,11 +177,6 @@ static void control_put_fields(struct buf *out, enum control_type type, unsigned
 	put_payload(out, type, rank, &p);
 }
 
-static struct wire reader_of(const struct control_frame *frame)
-{
-	return wire_reader(frame->payload, frame->length);
-}
-
 /* Checks that a payload was neither too short nor too long. */
 static int check_end(const struct wire *wire, const struct control_frame *frame, struct error *err)
 {
@@ -195,7 +190,7 @@ static int check_end(const struct wire *wire, const struct control_frame *frame,
 static int control_get_fields(void *out, const struct field *fields,
 			      const struct control_frame *frame, struct error *err)
 {
-	struct wire wire = reader_of(frame);
+	struct wire wire = wire_reader(frame->payload, frame->length);
 
 	fields_get(out, fields, &wire);
 	if (check_end(&wire, frame, err) == 0)
@@ -217,7 +212,7 @@ void control_put_hello(struct buf *out, const struct control_hello *hello)
 int control_get_hello(struct control_hello *out, const struct control_frame *frame,
 		      struct error *err)
 {
-	struct wire wire = reader_of(frame);
+	struct wire wire = wire_reader(frame->payload, frame->length);
 	struct control_hello hello = { .version = wire_get_u32(&wire) };
 
 	hello.release = wire_get_text(&wire);
@@ -283,7 +278,7 @@ static void get_files(struct control_plan *plan, struct wire *wire)
 
 int control_get_plan(struct control_plan *out, const struct control_frame *frame, struct error *err)
 {
-	struct wire wire = reader_of(frame);
+	struct wire wire = wire_reader(frame->payload, frame->length);
 	struct control_plan plan = { 0 };
 
 	for (size_t i = 0; i < sizeof(plan.key); i++)
@@ -342,7 +337,7 @@ void control_put_peers(struct buf *out, const struct control_address *peers, uin
 int control_get_peers(struct control_address **out, uint32_t *count,
 		      const struct control_frame *frame, struct error *err)
 {
-	struct wire wire = reader_of(frame);
+	struct wire wire = wire_reader(frame->payload, frame->length);
 	uint32_t wanted = wire_get_u32(&wire), got = 0;
 	struct control_address *peers = NULL;
 
@@ -385,7 +380,7 @@ void control_put_step(struct buf *out, enum control_type type, unsigned rank,
 
 int control_get_step(struct control_step *out, const struct control_frame *frame, struct error *err)
 {
-	struct wire wire = reader_of(frame);
+	struct wire wire = wire_reader(frame->payload, frame->length);
 
 	*out = (struct control_step){ 0 };
 	fields_get(out, step_fields, &wire);
@@ -404,7 +399,7 @@ void control_put_number(struct buf *out, enum control_type type, unsigned rank, 
 
 int control_get_number(uint64_t *out, const struct control_frame *frame, struct error *err)
 {
-	struct wire wire = reader_of(frame);
+	struct wire wire = wire_reader(frame->payload, frame->length);
 	uint64_t number = wire_get_u64(&wire);
 
 	if (check_end(&wire, frame, err) < 0)
@@ -453,7 +448,7 @@ static bool has_digest(const struct control_chunk *chunk)
 int control_get_chunk(struct control_chunk *out, const struct control_frame *frame,
 		      struct error *err)
 {
-	struct wire wire = reader_of(frame);
+	struct wire wire = wire_reader(frame->payload, frame->length);
 
 	fields_get(out, chunk_fields, &wire);
 	out->bytes = wire_get_bytes(&wire, &out->length);

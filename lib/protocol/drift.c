@@ -7,21 +7,19 @@
 #include "lib/base/json.h"
 #include "lib/base/wire.h"
 
-enum merge { MEAN, MOST, LEAST };
-
 static const struct {
 	const char *name;
 	size_t offset;
-	enum merge merge;
+	double (*extreme)(double a, double b); /* merges the ranks; NULL: their mean */
 } metrics[] = {
 	{ "waited_s", offsetof(struct drift, waited_s) },
 	{ "staleness", offsetof(struct drift, staleness) },
-	{ "staleness_most", offsetof(struct drift, staleness_most), MOST },
+	{ "staleness_most", offsetof(struct drift, staleness_most), fmax },
 	{ "participants", offsetof(struct drift, participants) },
 	{ "consensus_distance", offsetof(struct drift, consensus) },
 	{ "accepted", offsetof(struct drift, accepted) },
-	{ "worst_loss", offsetof(struct drift, worst_loss), MOST },
-	{ "worst_accuracy", offsetof(struct drift, worst_accuracy), LEAST },
+	{ "worst_loss", offsetof(struct drift, worst_loss), fmax },
+	{ "worst_accuracy", offsetof(struct drift, worst_accuracy), fmin },
 };
 
 enum { METRICS = sizeof(metrics) / sizeof(*metrics) };
@@ -49,15 +47,6 @@ struct drift drift_none(void)
 	return none;
 }
 
-static double merge_two(enum merge how, double a, double b)
-{
-	switch (how) {
-	case MOST: return fmax(a, b);
-	case LEAST: return fmin(a, b);
-	default: return a + b;
-	}
-}
-
 struct drift drift_merge(const struct drift *first, size_t stride, size_t count)
 {
 	struct drift merged = drift_none();
@@ -72,9 +61,12 @@ struct drift drift_merge(const struct drift *first, size_t stride, size_t count)
 
 			if (isnan(x))
 				continue;
-			sum = known++ ? merge_two(metrics[i].merge, sum, x) : x;
+			if (known++ == 0)
+				sum = x;
+			else
+				sum = metrics[i].extreme ? metrics[i].extreme(sum, x) : sum + x;
 		}
-		*metric(&merged, i) = metrics[i].merge == MEAN && known ? sum / (double)known : sum;
+		*metric(&merged, i) = !metrics[i].extreme && known ? sum / (double)known : sum;
 	}
 	return merged;
 }

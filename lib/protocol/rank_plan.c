@@ -18,10 +18,8 @@ int *rank_plan_spread(const size_t *slots, size_t hosts, int *world)
 
 	*world = 0;
 	for (size_t host = 0; host < hosts; host++)
-		for (size_t slot = 0; slot < slots[host]; slot++) {
-			host_of = xgrow(host_of, (size_t)*world, sizeof(*host_of));
-			host_of[(*world)++] = (int)host;
-		}
+		for (size_t slot = 0; slot < slots[host]; slot++)
+			ARRAY_APPEND(host_of, *world, (int)host);
 	return host_of;
 }
 

@@ -10,6 +10,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/wire.h"
 
 void snapshot_put_head(struct buf *part, const struct snapshot_entry *entry)
@@ -96,33 +97,22 @@ char *snapshot_map_path(const struct buf *paths, const char *text, const char **
 	return xasprintf("%s%s", found, rest ? "" : text + longest);
 }
 
-static bool has_suffix(const char *name, const char *const *suffixes)
-{
-	const char *dot = strrchr(name, '.');
-
-	for (; dot && *suffixes; suffixes++)
-		if (strcmp(dot + 1, *suffixes) == 0)
-			return true;
-	return false;
-}
-
 bool snapshot_is_source(const char *name)
 {
-	static const char *const suffixes[] = { "py",  "sh", "bash", "zsh", "R", "jl",
-						"lua", "pl", "rb",   "js",  NULL };
+	static const char *const patterns[] = { "*.py",	 "*.sh", "*.bash", "*.zsh", "*.R", "*.jl",
+						"*.lua", "*.pl", "*.rb",   "*.js",  NULL };
 
-	return has_suffix(name, suffixes);
+	return path_matches(name, patterns, 0);
 }
 
 /* JSON files in subdirectories are usually data or results. */
 bool snapshot_is_config(const char *name)
 {
-	static const char *const suffixes[] = { "yaml", "yml", "toml",	  "ini", "cfg",
-						"conf", "gin", "jsonnet", NULL };
-	static const char *const json[] = { "json", NULL };
+	static const char *const patterns[] = { "*.yaml", "*.yml", "*.toml",	"*.ini", "*.cfg",
+						"*.conf", "*.gin", "*.jsonnet", NULL };
 
-	return has_suffix(name, suffixes) ||
-	       (has_suffix(name, json) && (!strchr(name, '/') || strstr(name, "conf")));
+	return path_matches(name, patterns, 0) ||
+	       (path_has_suffix(name, ".json") && (!strchr(name, '/') || strstr(name, "conf")));
 }
 
 const char *snapshot_name(const char *directory, const char *path)

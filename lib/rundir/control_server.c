@@ -161,13 +161,11 @@ static void control_server_answer(struct control_server *server, struct client *
 	double grace_s;
 
 	if (strcmp(ask, "resize") == 0) {
-		if (control_server_resize(server, question, &err) < 0)
+		if (control_server_resize(server, question, &err) < 0) {
 			control_server_refuse(client, err.text);
-		else
-			answer_status(server, client);
-		return;
-	}
-	if (strcmp(ask, "stop") == 0) {
+			return;
+		}
+	} else if (strcmp(ask, "stop") == 0) {
 		grace_s = json_get_real(question, "grace_s", NAN);
 		client->waits = true;
 		server->handlers.stop(server->handlers.arg, grace_s >= 0 ? grace_s : NAN,
@@ -328,8 +326,7 @@ void control_server_end_log(struct control_server *server)
 	pthread_mutex_lock(&server->lock);
 	if (server->log)
 		backlog_close(server->log, NULL);
-	free(server->log);
-	server->log = NULL;
+	free(TAKE(server->log));
 	pthread_mutex_unlock(&server->lock);
 }
 

@@ -55,9 +55,8 @@ int evaluations_add_classes(struct evaluations *evals, uint64_t step,
 	struct class_sum *sum = find_sum(evals, step);
 
 	if (!sum) {
-		evals->sums = xgrow(evals->sums, evals->sum_count, sizeof(*sum));
-		sum = &evals->sums[evals->sum_count++];
-		*sum = (struct class_sum){ .step = step };
+		ARRAY_APPEND(evals->sums, evals->sum_count, (struct class_sum){ .step = step });
+		sum = &evals->sums[evals->sum_count - 1];
 	}
 	return class_scores_add(&sum->scores, part, err);
 }
@@ -139,8 +138,7 @@ struct json *evaluations_finish(struct evaluations *evals, const struct progress
 	eval_metrics_add(row, &sums);
 	progress_add_worst(row, eval);
 	if (evals->hosts)
-		json_add(row, "per_host", evals->hosts);
-	evals->hosts = NULL;
+		json_add(row, "per_host", TAKE(evals->hosts));
 	if (sum)
 		class_scores_add_means(row, &sum->scores);
 	if (selects)

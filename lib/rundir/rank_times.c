@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "lib/base/error.h"
-#include "lib/base/fields.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/metrics/jsonl.h"
@@ -21,10 +20,13 @@
 
 #define MICROSECONDS 1e6
 
+static const char *const columns[] = { "data_s", "compute_s", "comm_s", "exposed_comm_s",
+				       "step_s" };
+
 /* Sums since the last line. */
 struct rank_sums {
 	uint64_t steps, bytes_sent;
-	double data_s, compute_s, comm_s, exposed_comm_s, step_s;
+	double seconds[ARRAY_SIZE(columns)];
 };
 
 struct rank_times {
@@ -33,14 +35,6 @@ struct rank_times {
 	struct rank_sums *sums; /* [world] */
 	uint64_t step, written; /* last complete step, and that of the last line */
 	double elapsed_s, written_s;
-};
-
-static const struct field columns[] = {
-	JSON_FIELD(rank_sums, data_s, "data_s"),
-	JSON_FIELD(rank_sums, compute_s, "compute_s"),
-	JSON_FIELD(rank_sums, comm_s, "comm_s"),
-	JSON_FIELD(rank_sums, exposed_comm_s, "exposed_comm_s"),
-	JSON_FIELD(rank_sums, step_s, "step_s"),
 };
 
 /* Frees `line`. */
@@ -93,14 +87,13 @@ struct rank_times *rank_times_open(const struct rundir *rundir, const char *cons
 void rank_times_add(struct rank_times *times, uint32_t rank, const struct control_step *step)
 {
 	struct rank_sums *sums = &times->sums[rank];
+	const double seconds[] = { step->data_s, step->compute_s, step->comm_s,
+				   step->exposed_comm_s, step->step_s };
 
 	sums->steps++;
 	sums->bytes_sent += traffic_sent(&step->traffic);
-	sums->data_s += step->data_s;
-	sums->compute_s += step->compute_s;
-	sums->comm_s += step->comm_s;
-	sums->exposed_comm_s += step->exposed_comm_s;
-	sums->step_s += step->step_s;
+	for (size_t c = 0; c < ARRAY_SIZE(columns); c++)
+		sums->seconds[c] += seconds[c];
 }
 
 static void write_sums(struct rank_times *times)
@@ -115,14 +108,12 @@ static void write_sums(struct rank_times *times)
 	}
 	json_add(line, "steps", steps);
 	for (size_t c = 0; c < ARRAY_SIZE(columns); c++) {
-		struct json *values = json_add_array(line, columns[c].key);
+		struct json *values = json_add_array(line, columns[c]);
 
-		for (uint32_t i = 0; i < times->world; i++) {
-			const char *sums = (const char *)&times->sums[i];
-			double seconds = *(const double *)(const void *)(sums + columns[c].offset);
-
-			json_add_real(values, NULL, round(seconds * MICROSECONDS) / MICROSECONDS);
-		}
+		for (uint32_t i = 0; i < times->world; i++)
+			json_add_real(values, NULL,
+				      round(times->sums[i].seconds[c] * MICROSECONDS) /
+					      MICROSECONDS);
 	}
 	json_add(line, "bytes_sent", bytes);
 	rank_times_write(times, line);

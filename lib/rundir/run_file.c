@@ -49,15 +49,16 @@ int run_file_write_json(const char *dir, const char *name, const struct json *js
 	return backlog_replace(path, text.data, text.length, err);
 }
 
-void run_file_recipe(struct settings *out, const char *dir)
+bool run_file_recipe(struct settings *out, const char *dir)
 {
 	SCOPED_FREE char *path = path_join(dir, RUNDIR_RECIPE);
 	SCOPED(problems_release) struct problems problems = { 0 };
 	SCOPED_BUF struct buf text = { 0 };
 
-	if (decode_file(&text, path, YAML_BYTES, IGNORE_ERROR) == 0) /* locations borrow the name */
-		recipe_parse(out, buf_text(&text), text.length, RUNDIR_RECIPE, &problems,
-			     IGNORE_ERROR);
+	/* Locations borrow the name. */
+	return decode_file(&text, path, YAML_BYTES, IGNORE_ERROR) == 0 &&
+	       recipe_parse(out, buf_text(&text), text.length, RUNDIR_RECIPE, &problems,
+			    IGNORE_ERROR) == 0;
 }
 
 int run_file_hosts(struct hosts *out, const char *dir, const char *name, struct error *err)

@@ -17,8 +17,8 @@ void run_file_remove(const char *dir, const char *name);
 struct json *run_file_json(const char *dir, const char *name);
 int run_file_write_json(const char *dir, const char *name, const struct json *json,
 			struct error *err);
-/* Reads as much of the recipe as can be parsed, without checking it. */
-void run_file_recipe(struct settings *out, const char *dir);
+/* Reads as much of the recipe as can be parsed, without checking it. Returns false on errors. */
+bool run_file_recipe(struct settings *out, const char *dir);
 /* Reads RUNDIR_HOSTS or RUNDIR_POOL, like hosts_load_stored. */
 int run_file_hosts(struct hosts *out, const char *dir, const char *name, struct error *err);
 

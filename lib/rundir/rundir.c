@@ -164,32 +164,12 @@ static int make_named(struct rundir *rundir, const char *name, struct error *err
 			 name);
 }
 
-/* Leaves `recipe` empty if it cannot be read. */
-static void read_recipe(struct settings *recipe, const char *path)
-{
-	SCOPED_FREE char *file = path_join(path, RUNDIR_RECIPE);
-	SCOPED(problems_release) struct problems problems = { 0 };
-
-	if (recipe_load(recipe, file, &problems, IGNORE_ERROR) < 0)
-		settings_release(recipe);
-}
-
-char *rundir_name(const char *path)
-{
-	SCOPED(settings_release) struct settings recipe = { 0 };
-	const struct setting *setting;
-
-	read_recipe(&recipe, path);
-	setting = settings_find(&recipe, "name");
-	return setting && setting->count == 1 ? xstrdup(setting->values[0]) : NULL;
-}
-
 bool rundir_launches(const char *path)
 {
 	SCOPED(settings_release) struct settings recipe = { 0 };
 
-	read_recipe(&recipe, path);
-	return settings_has(&recipe, "launch") || settings_has(&recipe, "model.command");
+	return run_file_recipe(&recipe, path) &&
+	       (settings_has(&recipe, "launch") || settings_has(&recipe, "model.command"));
 }
 
 /* Sets the reason why a new run cannot use the directory. Returns -1. */

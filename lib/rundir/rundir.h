@@ -45,8 +45,6 @@ bool rundir_in_use(const char *path);
 bool rundir_holder(const char *path, struct lock_holder *holder); /* also identifies the process */
 /* True if hosts may be training the run, or hold results that this directory lacks. */
 bool rundir_is_unattended(const char *path);
-/* Returns the name in the run's recipe, or NULL. Caller frees. */
-char *rundir_name(const char *path);
 /* True if the run has a complete checkpoint, valid or not. */
 bool rundir_has_checkpoint(const char *path);
 bool rundir_has_stores(const char *path);    /* its hosts may have checkpoints */

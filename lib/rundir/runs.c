@@ -5,12 +5,12 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
@@ -21,6 +21,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/base/suggest.h"
+#include "lib/config/recipe.h"
 #include "lib/rundir/control_client.h"
 #include "lib/rundir/result.h"
 #include "lib/rundir/run_file.h"
@@ -52,14 +53,6 @@ static char *registry_dir(struct error *err)
 	return dir;
 }
 
-static char *host_name(void)
-{
-	char name[HOST_NAME_MAX + 1] = "";
-
-	gethostname(name, HOST_NAME_MAX);
-	return xstrdup(name);
-}
-
 /* Path of the entry of a run directory, named by its digest. */
 static char *entry_path(const char *registry, const char *dir)
 {
@@ -73,17 +66,17 @@ int runs_enter(const char *dir, const struct json *result, struct error *err)
 {
 	static const char *const kept[] = { "state", "error" };
 	SCOPED_FREE char *registry = registry_dir(err), *real = realpath(dir, NULL);
-	SCOPED_FREE char *path = NULL, *host = NULL;
-	SCOPED_JSON struct json *json = NULL;
+	SCOPED_FREE char *path = NULL;
+	SCOPED_JSON struct json *json = json_object_new();
 	SCOPED_BUF struct buf text = { 0 };
+	struct utsname here;
 
 	if (!registry || !real || dir_make(registry, err) < 0)
 		return -1;
-	json = json_object_new();
-	host = host_name();
+	uname(&here);
 	path = entry_path(registry, real);
 	json_add_text(json, "run_dir", real);
-	json_add_text(json, "machine", host);
+	json_add_text(json, "machine", here.nodename);
 	json_add_count(json, "pid", (uint64_t)getpid());
 	json_add_real(json, "started", clock_wall());
 	for (size_t i = 0; result && i < ARRAY_SIZE(kept); i++)
@@ -271,7 +264,8 @@ static bool list_entry(const struct json *entry, const char *host, struct run **
 
 int runs_list(struct run **out, size_t *count, struct error *err)
 {
-	SCOPED_FREE char *registry = registry_dir(err), *host = NULL;
+	SCOPED_FREE char *registry = registry_dir(err);
+	struct utsname here;
 	struct dirent *file;
 	SCOPED_DIR DIR *dir = NULL;
 
@@ -282,7 +276,7 @@ int runs_list(struct run **out, size_t *count, struct error *err)
 	dir = opendir(registry);
 	if (!dir && errno != ENOENT)
 		return error_set(err, "cannot read '%s': %s", registry, strerror(errno));
-	host = host_name();
+	uname(&here);
 	while (dir && (file = readdir(dir))) {
 		size_t digits = strspn(file->d_name, "0123456789abcdef");
 		SCOPED_FREE char *path = path_join(registry, file->d_name);
@@ -291,7 +285,7 @@ int runs_list(struct run **out, size_t *count, struct error *err)
 		if (digits != NAME_BYTES || strcmp(file->d_name + digits, ".json") != 0)
 			continue;
 		entry = file_read_json(path, SIZE_MAX);
-		if (!entry || !list_entry(entry, host, out, count))
+		if (!entry || !list_entry(entry, here.nodename, out, count))
 			unlink(path);
 	}
 	if (*count)
@@ -329,12 +323,12 @@ static unsigned find_newer(const char *parent, const char *name, double since)
 
 	while (dir && (entry = readdir(dir))) {
 		unsigned number = sequence_number(entry->d_name, name);
-		SCOPED_FREE char *path = path_join(parent, entry->d_name), *its_name = NULL;
+		SCOPED_FREE char *path = path_join(parent, entry->d_name);
+		SCOPED(settings_release) struct settings recipe = { 0 };
 		double created = number ? file_time(path, RUNDIR_LOCK) : 0;
 
-		if (created > since || (created == since && number > newest))
-			its_name = rundir_name(path);
-		if (number && its_name && strcmp(its_name, name) == 0) {
+		if (number && (created > since || (created == since && number > newest)) &&
+		    run_file_recipe(&recipe, path) && recipe_is(&recipe, "name", name)) {
 			newest = number;
 			since = created;
 		}

@@ -115,14 +115,13 @@ static size_t weighted_class(const struct json *names, size_t classes, const cha
 
 	for (size_t i = 0; i < classes; i++) {
 		SCOPED_FREE char *known = class_name(names, i);
-		bool same = strcmp(known, name) == 0;
 
+		if (strcmp(known, name) == 0)
+			return i;
 		if (units_real(&wanted, name, IGNORE_ERROR) == 0 &&
 		    units_real(&value, known, IGNORE_ERROR) == 0 && value == wanted &&
 		    fabs(value) < 1e15)
 			found = equal++ ? classes : i;
-		if (same)
-			return i;
 	}
 	return found;
 }

@@ -8,7 +8,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/base/scoped.h"
+#include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "runtime/device/cpu.h"
 #include "runtime/device/rng.h"
@@ -148,17 +148,6 @@ struct fault_params fault_select(const struct fault_params *params, const bool *
 	return kept;
 }
 
-static void write_ranks(struct setting *setting, const struct opt_counts *ranks)
-{
-	SCOPED_BUF struct buf text = { 0 };
-
-	buf_addf(&text, "[");
-	for (size_t i = 0; i < ranks->count; i++)
-		buf_addf(&text, "%s%zu", i ? "," : "", ranks->values[i]);
-	buf_addf(&text, "]");
-	setting_replace(setting, buf_text(&text));
-}
-
 void fault_write(const struct fault_params *params, struct settings *recipe)
 {
 	char text[40];
@@ -170,9 +159,9 @@ void fault_write(const struct fault_params *params, struct settings *recipe)
 	setting_replace(settings_find(recipe, "fault.compute"), text);
 	if (params->probability == 0)
 		setting_replace(settings_find(recipe, "fault.straggle.probability"), "0");
-	write_ranks(settings_find(recipe, "fault.rank"), &params->ranks);
-	write_ranks(settings_find(recipe, "fault.straggle.ranks"), &params->stragglers);
-	write_ranks(settings_find(recipe, "fault.straggle.permanent"), &params->permanent);
+	recipe_replace_counts(recipe, "fault.rank", &params->ranks);
+	recipe_replace_counts(recipe, "fault.straggle.ranks", &params->stragglers);
+	recipe_replace_counts(recipe, "fault.straggle.permanent", &params->permanent);
 }
 
 void fault_release(struct fault_params *params)

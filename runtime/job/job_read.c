@@ -92,10 +92,8 @@ static bool belongs(const struct job_section *section, const char *key, enum job
 		return key[length] == '\0' || key[length] == '.';
 	if (length && key[length] != '.')
 		return false;
-	for (const struct opt *row = section->options; row && row->key; row++)
-		if (strcmp(rest, row->key) == 0)
-			return true;
-	return section->registry && strcmp(rest, section->key) == 0;
+	return recipe_option(section->options, rest) ||
+	       (section->registry && strcmp(rest, section->key) == 0);
 }
 
 /* True if a section that `owner` reads has this key. */

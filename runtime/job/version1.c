@@ -1,27 +1,21 @@
 /* Compatibility tables for recipes with `version: 1`. */
 #include "runtime/job/version1.h"
 
-#include <string.h>
+#include <stddef.h>
 
+#include "lib/base/path.h"
 #include "lib/config/registry.h"
 
 static const char *const weighted_strategies[] = { "diloco",  "fedavg",	  "fedchain", "fedgen",
 						   "fedprox", "scaffold", NULL };
 static const char *const schemes_without_feedback[] = { "onebit", "sign", NULL };
 
-static bool is_listed(const char *const *names, const struct part *part)
-{
-	while (*names && strcmp(*names, part->entry->name) != 0)
-		names++;
-	return *names != NULL;
-}
-
 bool version1_weighs_ranks(const struct part *strategy)
 {
-	return is_listed(weighted_strategies, strategy);
+	return path_matches(strategy->entry->name, weighted_strategies, 0);
 }
 
 bool version1_lacks_feedback(const struct part *scheme)
 {
-	return is_listed(schemes_without_feedback, scheme);
+	return path_matches(scheme->entry->name, schemes_without_feedback, 0);
 }
