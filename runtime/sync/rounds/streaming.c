@@ -17,8 +17,8 @@
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/exchange/offload.h"
+#include "runtime/sync/core/background.h"
 #include "runtime/sync/core/velocity.h"
-#include "runtime/sync/rounds/background.h"
 
 struct fragment {
 	size_t offset, count;

@@ -1,6 +1,6 @@
 /* A thread that runs numbered jobs in order, while the training thread continues. */
-#ifndef DSTRAIN_RUNTIME_SYNC_ROUNDS_BACKGROUND_H
-#define DSTRAIN_RUNTIME_SYNC_ROUNDS_BACKGROUND_H
+#ifndef DSTRAIN_RUNTIME_SYNC_CORE_BACKGROUND_H
+#define DSTRAIN_RUNTIME_SYNC_CORE_BACKGROUND_H
 
 #include <stddef.h>
 

@@ -1,5 +1,5 @@
 /* A thread that runs numbered jobs in order. */
-#include "runtime/sync/rounds/background.h"
+#include "runtime/sync/core/background.h"
 
 #include <pthread.h>
 #include <stdbool.h>
