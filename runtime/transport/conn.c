@@ -213,13 +213,13 @@ static int send_again(struct conn *conn, struct error *err)
 	return 1;
 }
 
-/* Adds the header in `header_out`, without a message, to what is sent next. */
-static void conn_add_header(struct conn *conn)
+/* Adds a header without a message to what is sent next. */
+static void conn_add_header(struct conn *conn, enum frame kind, uint64_t tag)
 {
-	const struct iovec parts[] = { { NULL, 0 }, { conn->header_out.data, FRAME_BYTES } };
-
+	frame_put(&conn->header_out, kind, &(struct envelope){ .tag = tag });
 	resend_return(&conn->resend, unconfirmed_bytes(conn), conn->resend.borrowed.last);
-	resend_copy(&conn->resend, parts, FRAME_BYTES);
+	resend_copy(&conn->resend, (struct iovec[2]){ { conn->header_out.data, FRAME_BYTES } },
+		    FRAME_BYTES);
 	conn->completed += FRAME_BYTES;
 	conn->again += FRAME_BYTES;
 }
@@ -236,8 +236,7 @@ static void conn_confirm(struct conn *conn)
 	if (conn->sending || !owes_confirmation(conn))
 		return;
 	conn->acknowledged = conn->received;
-	frame_put_received(&conn->header_out, conn->received);
-	conn_add_header(conn);
+	conn_add_header(conn, FRAME_RECEIVED, conn->received);
 }
 
 int conn_write(struct conn *conn, struct error *err)
@@ -256,7 +255,7 @@ int conn_write(struct conn *conn, struct error *err)
 		long put;
 
 		if (!conn->sending)
-			frame_put(&conn->header_out,
+			frame_put(&conn->header_out, FRAME_MESSAGE,
 				  &(struct envelope){ conn->env->view, request->tag,
 						      request->length });
 		conn->sending = true;
@@ -445,8 +444,7 @@ static void conn_write_end(struct conn *conn)
 {
 	struct error ignored; /* the next read fails as well */
 
-	frame_put_end(&conn->header_out);
-	conn_add_header(conn);
+	conn_add_header(conn, FRAME_END, 0);
 	conn->end_sent = true;
 	conn_write(conn, &ignored);
 }

@@ -55,20 +55,8 @@ struct emulator {
 	pthread_cond_t wake;
 	struct paths *paths;
 	struct port *ports; /* [world] */
-	struct shipment *spare;
 	bool stopping;
 };
-
-static struct shipment *shipment_new(struct emulator *emulator)
-{
-	struct shipment *shipment = emulator->spare;
-
-	if (!shipment)
-		return xcalloc(1, sizeof(*shipment));
-	emulator->spare = shipment->after;
-	*shipment = (struct shipment){ 0 };
-	return shipment;
-}
 
 static void link_shipment(struct port *port, struct shipment *shipment)
 {
@@ -87,8 +75,7 @@ static void end_shipment(struct emulator *emulator, struct shipment *shipment)
 	if (shipment->after)
 		shipment->after->before = shipment->before;
 	free(shipment->copy);
-	shipment->after = emulator->spare;
-	emulator->spare = shipment;
+	free(shipment);
 	pthread_cond_broadcast(&port->change);
 }
 
@@ -254,7 +241,6 @@ struct emulator *emulator_new(const char *path, const char *rtt_path, int world,
 
 void emulator_free(struct emulator *emulator)
 {
-	struct shipment *next;
 
 	if (!emulator)
 		return;
@@ -264,10 +250,6 @@ void emulator_free(struct emulator *emulator)
 	pthread_mutex_unlock(&emulator->lock);
 	if (emulator->paces)
 		pthread_join(emulator->pacer, NULL);
-	for (struct shipment *shipment = emulator->spare; shipment; shipment = next) {
-		next = shipment->after;
-		free(shipment);
-	}
 	for (int rank = 0; rank < emulator->world; rank++) {
 		pthread_cond_destroy(&emulator->ports[rank].change);
 		free(emulator->hosts[rank]);
@@ -306,10 +288,9 @@ void emulator_send(struct emulator *emulator, int rank, struct net_request *requ
 {
 	bool waits = paths_delay(emulator->paths, rank, request->peer) > 0;
 	void *copy = waits && !request->detached ? copy_bytes(request) : NULL;
-	struct shipment *shipment;
+	struct shipment *shipment = xcalloc(1, sizeof(*shipment));
 
 	pthread_mutex_lock(&emulator->lock);
-	shipment = shipment_new(emulator);
 	shipment->parcel.from = rank;
 	shipment->parcel.to = request->peer;
 	shipment->parcel.bytes = request->length;

@@ -58,11 +58,20 @@ struct engine {
 	_Atomic(struct pipe_sleeper *) sleeper; /* NULL if this rank shares no memory */
 	int shared_wake_fd;			/* set before `sleeper` */
 	struct pollfd *polls;			/* used by the leader alone, if it waits */
-	void (*broken)(void *arg);		/* NULL: connections are not resumed */
-	void *arg;
+	struct pollfd *progress_polls;		/* used by the progress thread alone */
+	int break_fd;				/* see engine_on_break */
 	size_t priority_bytes; /* used by the leader alone: bytes since the last check of all peers
 				*/
 };
+
+static size_t engine_polls(const struct engine *engine)
+{
+	size_t count = 2;
+
+	for (int rank = 0; rank < engine->env->world; rank++)
+		count += (size_t)engine->streams[rank];
+	return count;
+}
 
 static void lock_peer(const struct engine *engine, struct peer *peer)
 {
@@ -142,11 +151,11 @@ static void handle_break(struct engine *engine, int rank, int number, const stru
 	struct peer *peer = &engine->peers[rank];
 	struct conn *conn = peer->conns[number];
 
-	if (engine->broken && conn_suspend(conn)) {
+	if (conn_suspend(conn)) {
 		log_debug("rank %d: connection to rank %d interrupted: %s", engine->env->rank, rank,
 			  why->text);
 		peer->broke = *why;
-		engine->broken(engine->arg);
+		wakeup_fd_signal(engine->break_fd);
 	} else if (conn_has_ended(conn) && has_others(engine, rank, number)) {
 		conn_close(conn);
 	} else {
@@ -257,24 +266,6 @@ static bool prepare_polls(struct engine *engine, int shard, struct pollfd *polls
 	return ready;
 }
 
-/* The same for a thread that is about to sleep; `awake` must follow. */
-static bool prepare_sleep(struct engine *engine, enum pipe_thread thread, struct pollfd *polls)
-{
-	struct pipe_sleeper *sleeper = engine->sleeper;
-
-	if (sleeper)
-		pipe_sleeps(sleeper, thread);
-	return prepare_polls(engine, 0, polls);
-}
-
-static void awake(struct engine *engine, enum pipe_thread thread)
-{
-	struct pipe_sleeper *sleeper = engine->sleeper;
-
-	if (sleeper)
-		pipe_awake(sleeper, thread);
-}
-
 static bool move_all(struct engine *engine, const struct pollfd *polls)
 {
 	bool moved = false;
@@ -301,18 +292,23 @@ static bool check_peers(struct engine *engine)
 	return move_all(engine, engine->polls + 1);
 }
 
-static void sleep_and_move(struct engine *engine, double until)
+/* Sleeps until shard 0 has work, the thread is woken, or `until`. Returns the result of poll. */
+static int sleep_in_poll(struct engine *engine, enum pipe_thread thread, struct pollfd *polls,
+			 double until)
 {
-	struct pollfd *polls = engine->polls;
+	struct wakeup *wakeup = thread == PIPE_LEADER ? &engine->leader : &engine->progress;
+	bool ready = !wakeup_before_poll(wakeup, &polls[0]);
+	struct pipe_sleeper *sleeper = engine->sleeper;
+	int found;
 
-	if (!wakeup_before_poll(&engine->leader, &polls[0]))
-		until = 0;
-	if (prepare_sleep(engine, PIPE_LEADER, polls + 1))
-		until = 0;
-	poll(polls, engine_polls(engine), clock_poll_ms(until));
-	wakeup_after_poll(&engine->leader, &polls[0]);
-	awake(engine, PIPE_LEADER);
-	move_all(engine, polls + 1);
+	if (sleeper)
+		pipe_sleeps(sleeper, thread);
+	ready |= prepare_polls(engine, 0, polls + 1);
+	found = poll(polls, engine_polls(engine), ready ? 0 : clock_poll_ms(until));
+	wakeup_after_poll(wakeup, &polls[0]);
+	if (sleeper)
+		pipe_awake(sleeper, thread);
+	return found;
 }
 
 /* Busy-polls a connection of shard 0, and the others in between. False: no byte was moved. */
@@ -337,8 +333,10 @@ static void drive(void *arg, const struct net_request *awaited, double until)
 	struct engine *engine = arg;
 	int rank = awaited->peer, number = NET_STREAM(awaited->tag) % engine->streams[rank];
 
-	if (number % engine->shard_count != 0 || !spin(engine, rank, number))
-		sleep_and_move(engine, until);
+	if (number % engine->shard_count != 0 || !spin(engine, rank, number)) {
+		sleep_in_poll(engine, PIPE_LEADER, engine->polls, until);
+		move_all(engine, engine->polls + 1);
+	}
 	if (mailbox_has_unsolicited(engine->box))
 		wakeup_signal(&engine->progress);
 	atomic_store(&engine->leader.state, WAKEUP_AWAKE); /* waiting threads check for work now */
@@ -403,6 +401,7 @@ struct engine *engine_new(struct mailbox *box, const struct net_env *env, const 
 {
 	struct engine *engine = xcalloc(1, sizeof(*engine));
 	const struct mailbox_engine ours = { drive, wake_leader, engine };
+	size_t polls = 2 + (size_t)env->world * NET_STREAMS_MAX;
 
 	engine->box = box;
 	engine->env = env;
@@ -416,7 +415,8 @@ struct engine *engine_new(struct mailbox *box, const struct net_env *env, const 
 		for (int rank = 0; rank < env->world; rank++)
 			pthread_mutex_init(&engine->peers[rank].locks[shard], NULL);
 	}
-	engine->polls = xcalloc(2 + (size_t)env->world * NET_STREAMS_MAX, sizeof(struct pollfd));
+	engine->polls = xcalloc(polls, sizeof(struct pollfd));
+	engine->progress_polls = xcalloc(polls, sizeof(struct pollfd));
 	if (wakeup_fd_open(&engine->leader.fd, err) < 0 ||
 	    wakeup_fd_open(&engine->progress.fd, err) < 0) {
 		engine_free(engine);
@@ -443,6 +443,7 @@ void engine_free(struct engine *engine)
 	file_close(&engine->leader.fd);
 	file_close(&engine->progress.fd);
 	free(engine->polls);
+	free(engine->progress_polls);
 	free(engine->peers);
 	free(engine);
 }
@@ -461,29 +462,23 @@ void engine_add(struct engine *engine, int rank, int number, const struct stream
 	unlock_peer(engine, peer);
 }
 
-void engine_on_break(struct engine *engine, void (*broken)(void *arg), void *arg)
+void engine_on_break(struct engine *engine, int fd)
 {
-	engine->arg = arg;
-	engine->broken = broken;
+	engine->break_fd = fd;
 }
 
 bool engine_suspend(struct engine *engine, int rank, int number, uint64_t *received)
 {
 	static const struct error why = { .text = "the peer reconnected" };
 	struct peer *peer = &engine->peers[rank];
-	bool suspended = false;
 	struct conn *conn;
 
 	lock_peer(engine, peer);
 	conn = peer->conns[number];
 	if (conn && conn_poll(conn).fd >= 0)
 		handle_break(engine, rank, number, &why);
-	if (conn) {
-		suspended = conn_is_suspended(conn);
-		*received = conn_received(conn);
-	}
 	unlock_peer(engine, peer);
-	return suspended;
+	return engine_is_suspended(engine, rank, number, received);
 }
 
 bool engine_is_suspended(struct engine *engine, int rank, int number, uint64_t *received)
@@ -649,31 +644,15 @@ void engine_push(struct engine *engine, int rank, int number)
 		write_pending(engine, rank, 0);
 }
 
-size_t engine_polls(const struct engine *engine)
+void engine_progress(struct engine *engine, double until)
 {
-	size_t count = 2;
-
-	for (int rank = 0; rank < engine->env->world; rank++)
-		count += (size_t)engine->streams[rank];
-	return count;
-}
-
-bool engine_watch(struct engine *engine, struct pollfd *polls)
-{
-	bool signalled = !wakeup_before_poll(&engine->progress, &polls[0]);
-
-	return prepare_sleep(engine, PIPE_PROGRESS, polls + 1) || signalled;
-}
-
-void engine_awake(struct engine *engine, const struct pollfd *polls)
-{
-	wakeup_after_poll(&engine->progress, &polls[0]);
-	awake(engine, PIPE_PROGRESS);
-}
-
-void engine_move(struct engine *engine, const struct pollfd *polls)
-{
-	move_all(engine, polls + 1);
+	if (sleep_in_poll(engine, PIPE_PROGRESS, engine->progress_polls, until) < 0)
+		return;
+	if (mailbox_lead(engine->box)) {
+		move_all(engine, engine->progress_polls + 1);
+		mailbox_leave(engine->box);
+	}
+	mailbox_deliver(engine->box, false);
 }
 
 void engine_wake(struct engine *engine)

@@ -18,7 +18,6 @@ struct net_overhead;
 struct net_request;
 struct pipe_end;
 struct pipe_sleeper;
-struct pollfd;
 struct stream;
 
 enum { ENGINE_SHARDS_MAX = 4 };
@@ -45,10 +44,10 @@ void engine_add(struct engine *engine, int rank, int number, const struct stream
 
 /*
  * A suspended connection keeps its messages until engine_resume continues it on another stream or
- * engine_give_up marks the peer as lost. Any thread may call `broken` after a connection is
- * suspended; it must not block or call the engine. Set it before the first connection.
+ * engine_give_up marks the peer as lost. The eventfd, which is borrowed, is signalled after each
+ * suspension. Set it before the first connection that `resumes`.
  */
-void engine_on_break(struct engine *engine, void (*broken)(void *arg), void *arg);
+void engine_on_break(struct engine *engine, int fd);
 /* *received: bytes of messages that have arrived on the connection. */
 bool engine_is_suspended(struct engine *engine, int rank, int number, uint64_t *received);
 /* Suspends a connection that the peer has abandoned; false: the peer is lost. */
@@ -75,15 +74,9 @@ void engine_push(struct engine *engine, int rank, int number);
 /* Called before the owner of a send request waits for it. */
 void engine_await(struct engine *engine, struct net_request *request);
 
-/*
- * Progress thread cycle: engine_watch fills polls[engine_polls()], and returns true if there is
- * work and the thread must not sleep. The thread polls and calls engine_awake, and then engine_move
- * if mailbox_lead succeeds.
- */
-size_t engine_polls(const struct engine *engine);
-bool engine_watch(struct engine *engine, struct pollfd *polls);
-void engine_awake(struct engine *engine, const struct pollfd *polls);
-void engine_move(struct engine *engine, const struct pollfd *polls);
+/* For the progress thread. Waits for events, until `until` at most, moves bytes unless another
+ * thread leads, and delivers unsolicited messages. */
+void engine_progress(struct engine *engine, double until);
 /* Wakes the progress thread from its current or next sleep. */
 void engine_wake(struct engine *engine);
 

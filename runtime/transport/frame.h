@@ -2,25 +2,21 @@
 #ifndef DSTRAIN_RUNTIME_FRAME_H
 #define DSTRAIN_RUNTIME_FRAME_H
 
-#include <stdint.h>
-
 struct buf;
 struct envelope;
 struct error;
 
 enum { FRAME_BYTES = 24 };
 
+/* The values are the magic numbers. */
 enum frame {
-	FRAME_MESSAGE,
-	FRAME_END,
-	FRAME_RECEIVED, /* the tag is the number of bytes that the peer has received */
+	FRAME_MESSAGE = 0x4d535344,  /* "DSSM" */
+	FRAME_END = 0x45535344,	     /* "DSSE": follows the last message of a connection */
+	FRAME_RECEIVED = 0x52535344, /* "DSSR": the tag is the number of bytes received */
 };
 
-/* These replace the contents of `out`. */
-void frame_put(struct buf *out, const struct envelope *envelope);
-void frame_put_end(struct buf *out); /* after the last message of a connection */
-/* Acknowledges the first `received` bytes from the peer. */
-void frame_put_received(struct buf *out, uint64_t received);
+/* Replaces the contents of `out`. */
+void frame_put(struct buf *out, enum frame kind, const struct envelope *envelope);
 /* Returns an enum frame; -1: invalid. */
 int frame_get(struct envelope *envelope, const unsigned char bytes[FRAME_BYTES], struct error *err);
 

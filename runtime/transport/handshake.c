@@ -52,11 +52,11 @@ static struct handshake *handshake_start(int fd, bool dials, struct tls_setup *s
 {
 	struct handshake *handshake = xcalloc(1, sizeof(*handshake));
 
-	stream_init(&handshake->stream, fd);
+	handshake->stream = (struct stream){ .fd = fd, .tls = tls_new(setup, fd, dials, err) };
 	handshake->mine = *mine;
 	handshake->dials = dials;
 	handshake->events = dials ? POLLOUT : POLLIN;
-	if (stream_begin_tls(&handshake->stream, setup, dials, err) < 0) {
+	if (!handshake->stream.tls) {
 		handshake_free(handshake);
 		return NULL;
 	}
@@ -159,7 +159,7 @@ static int handshake_finish_step(struct handshake *h, const struct step *step, s
 
 	if (step->sends) {
 		if (turns)
-			stream_plain_out(&h->stream);
+			h->stream.plain_out = true;
 		/* Only here, as the dialling side has this one's hello by now, and can report the
 		 * mismatch, too. */
 		return step->message == HELLO && !h->dials ? handshake_compare(h, err) : 0;

@@ -10,6 +10,8 @@
 #include "runtime/transport/hello.h"
 #include "runtime/transport/stream.h"
 
+struct tls_setup;
+
 enum { HANDSHAKE_PADDING_MAX = 9216 }; /* covers jumbo frames */
 
 enum handshake_result {
@@ -52,8 +54,8 @@ struct handshake *handshake_accept(int fd, struct tls_setup *setup, const struct
 struct handshake *handshake_dial(const char *address, uint16_t port, int expected,
 				 struct tls_setup *setup, const struct hello *mine,
 				 struct error *err);
-/* Called after one of the events. On HANDSHAKE_DONE the caller takes handshake->stream, and resets
- * it with stream_init(&handshake->stream, -1). */
+/* Called after one of the events. On HANDSHAKE_DONE the caller takes handshake->stream, and sets
+ * its fd to -1. */
 enum handshake_result handshake_step(struct handshake *handshake, struct error *err);
 /* True if small packets arrive but full-size packets do not (an MTU black hole). */
 bool handshake_is_stalled(const struct handshake *handshake);

@@ -6,6 +6,8 @@
 #include <errno.h>
 #include <math.h>
 #include <poll.h>
+#include <pthread.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,8 +16,11 @@
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "runtime/transport/engine.h"
 #include "runtime/transport/route.h"
+#include "runtime/transport/tls.h"
 #include "runtime/transport/transport.h"
+#include "runtime/transport/wakeup.h"
 
 enum {
 	STRANGERS_MAX = 64,
@@ -26,6 +31,7 @@ enum {
 static const double patience_s = 5;   /* time for an accepted connection to authenticate */
 static const double greeting_s = 15;  /* and then for the rest of its handshake */
 static const double breather_s = 0.1; /* pause of accepting when descriptors have run out */
+static const double trim_s = 5;	      /* interval at which idle connections return memory */
 
 struct rendezvous {
 	struct route_env shared;
@@ -37,9 +43,14 @@ struct rendezvous {
 	size_t missing; /* routes that are not open */
 
 	struct handshake **handshakes; /* [max], oldest first */
-	size_t count, max, polled;
+	size_t count, max;
+	struct pollfd *polls; /* [max + 2]: wake_fd, the listener, and the handshakes */
 	size_t refused;
 	struct error refusal; /* reason of the last refusal */
+
+	int wake_fd; /* an eventfd: a connection broke, or the thread has to end */
+	pthread_t thread;
+	atomic_bool running;
 };
 
 struct rendezvous *rendezvous_new(const struct route_env *shared)
@@ -54,6 +65,8 @@ struct rendezvous *rendezvous_new(const struct route_env *shared)
 	r->missing = (size_t)env->world - 1;
 	r->max = r->missing * PEER_HANDSHAKES + STRANGERS_MAX;
 	r->handshakes = xcalloc(r->max, sizeof(struct handshake *));
+	r->polls = xcalloc(r->max + 2, sizeof(*r->polls));
+	r->wake_fd = -1;
 	r->routes = xcalloc((size_t)env->world, sizeof(struct route *));
 	for (int rank = 0; rank < env->world; rank++) {
 		if (rank == env->rank)
@@ -78,6 +91,11 @@ void rendezvous_free(struct rendezvous *r)
 {
 	if (!r)
 		return;
+	if (atomic_exchange(&r->running, false)) {
+		wakeup_fd_signal(r->wake_fd);
+		pthread_join(r->thread, NULL);
+	}
+	file_close(&r->wake_fd);
 	file_close(&r->listener);
 	for (size_t i = 0; i < r->count; i++)
 		handshake_free(r->handshakes[i]);
@@ -86,30 +104,15 @@ void rendezvous_free(struct rendezvous *r)
 		free(r->routes[rank]);
 	free(r->routes);
 	free(r->handshakes);
+	free(r->polls);
 	free(r);
 }
 
-size_t rendezvous_poll_max(const struct rendezvous *r)
-{
-	return r->max + 1;
-}
-
-size_t rendezvous_missing(const struct rendezvous *r)
-{
-	return r->missing;
-}
-
-bool rendezvous_stays(const struct rendezvous *r)
-{
-	return r->stays;
-}
-
-size_t rendezvous_poll(struct rendezvous *r, struct pollfd *polls, double *until)
+/* Fills `polls`, and lowers *until to the time at which rendezvous_step is due without events. */
+static void prepare_polls(struct rendezvous *r, struct pollfd *polls, double *until)
 {
 	double now = clock_now();
 
-	if (r->missing == 0 && !r->stays)
-		return 0;
 	polls[0] =
 		(struct pollfd){ .fd = now < r->deaf_until ? -1 : r->listener, .events = POLLIN };
 	if (r->missing)
@@ -126,8 +129,6 @@ size_t rendezvous_poll(struct rendezvous *r, struct pollfd *polls, double *until
 	for (int rank = 0; rank < r->env->world; rank++)
 		if (r->routes[rank])
 			*until = fmin(*until, route_due(r->routes[rank]));
-	r->polled = r->count;
-	return r->count + 1;
 }
 
 /* NULL: the other end is not, or not yet, known to be a peer. */
@@ -303,13 +304,6 @@ static int step_route(struct rendezvous *r, struct route *route, struct error *e
 	return 0;
 }
 
-void rendezvous_resume(struct rendezvous *r)
-{
-	for (int rank = 0; rank < r->env->world; rank++)
-		if (r->routes[rank])
-			route_resume(r->routes[rank]);
-}
-
 /* Reports a missing peer at the deadline. */
 static int too_late(const struct rendezvous *r, struct error *err)
 {
@@ -323,15 +317,13 @@ static int too_late(const struct rendezvous *r, struct error *err)
 			 r->refusal.text);
 }
 
-int rendezvous_step(struct rendezvous *r, const struct pollfd *polls, struct error *err)
+static int rendezvous_step(struct rendezvous *r, const struct pollfd *polls, struct error *err)
 {
 	static const struct error late = {
 		"the peer had not authenticated by the time all ranks were connected"
 	};
 
-	if (r->missing == 0 && !r->stays)
-		return 0;
-	for (size_t i = r->polled; i-- > 0;)
+	for (size_t i = r->count; i-- > 0;)
 		if (step_one(r, i, polls[i + 1].revents, err) < 0)
 			return -1;
 	if (polls[0].revents)
@@ -352,4 +344,54 @@ int rendezvous_step(struct rendezvous *r, const struct pollfd *polls, struct err
 				&late, err);
 	log_refused(r);
 	return 0;
+}
+
+/* Waits for events, until `until` at most, and processes them. */
+static int rendezvous_turn(struct rendezvous *r, double until, struct error *err)
+{
+	r->polls[0] = (struct pollfd){ .fd = r->wake_fd, .events = POLLIN };
+	prepare_polls(r, r->polls + 1, &until);
+	if (poll(r->polls, r->count + 2, clock_poll_ms(until)) < 0)
+		return 0;
+	if (r->polls[0].revents) {
+		wakeup_fd_clear(r->wake_fd);
+		for (int rank = 0; rank < r->env->world; rank++)
+			if (r->routes[rank])
+				route_resume(r->routes[rank]);
+	}
+	return rendezvous_step(r, r->polls + 1, err);
+}
+
+static void *resume_connections(void *arg)
+{
+	struct rendezvous *r = arg;
+	sigset_t all;
+
+	sigfillset(&all); /* signals are handled by the main thread */
+	pthread_sigmask(SIG_SETMASK, &all, NULL);
+	while (r->running && rendezvous_turn(r, clock_now() + trim_s, IGNORE_ERROR) == 0)
+		engine_trim(r->shared.engine);
+	return NULL;
+}
+
+int rendezvous_connect(struct rendezvous *r, struct error *err)
+{
+	int status;
+
+	if (wakeup_fd_open(&r->wake_fd, err) < 0)
+		return -1;
+	engine_on_break(r->shared.engine, r->wake_fd);
+	while (r->missing)
+		if (rendezvous_turn(r, INFINITY, err) < 0)
+			return -1;
+	if (!r->stays) {
+		tls_setup_forget(r->shared.setup);
+		return 0;
+	}
+	r->running = true;
+	status = pthread_create(&r->thread, NULL, resume_connections, r);
+	if (status == 0)
+		return 0;
+	r->running = false;
+	return error_set(err, "cannot start the connection thread: %s", strerror(status));
 }

@@ -37,7 +37,7 @@ static void message_parts(struct resend *resend, const struct net_request *messa
 {
 	const struct envelope envelope = { resend->view, message->tag, message->length };
 
-	frame_put(&resend->header, &envelope);
+	frame_put(&resend->header, FRAME_MESSAGE, &envelope);
 	parts[0] = (struct iovec){ resend->header.data, FRAME_BYTES };
 	parts[1] = (struct iovec){ message->bytes, message->length };
 }

@@ -460,7 +460,7 @@ void route_connected(struct route *route, struct handshake *h)
 	} else {
 		engine_add(engine, route->rank, number, &h->stream, route_is_resumable(route));
 	}
-	stream_init(&h->stream, -1);
+	h->stream = (struct stream){ .fd = -1 };
 	stop_dialling(c);
 	c->established = true;
 	c->resuming = false;

@@ -10,17 +10,6 @@
 #include "lib/system/sock.h"
 #include "runtime/transport/tls.h"
 
-void stream_init(struct stream *stream, int fd)
-{
-	*stream = (struct stream){ .fd = fd };
-}
-
-int stream_begin_tls(struct stream *stream, struct tls_setup *setup, bool dials, struct error *err)
-{
-	stream->tls = tls_new(setup, stream->fd, dials, err);
-	return stream->tls ? 0 : -1;
-}
-
 int stream_plain_in(struct stream *stream, struct error *err)
 {
 	if (tls_holds_input(stream->tls))
@@ -29,11 +18,6 @@ int stream_plain_in(struct stream *stream, struct error *err)
 			"received unencrypted data before the handshake finished (protocol error)");
 	stream->plain_in = true;
 	return 0;
-}
-
-void stream_plain_out(struct stream *stream)
-{
-	stream->plain_out = true;
 }
 
 int stream_use_pipes(struct stream *stream, const struct pipe_end *in, const struct pipe_end *out,

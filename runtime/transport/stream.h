@@ -13,24 +13,19 @@ struct error;
 struct iovec;
 struct pollfd;
 struct tls;
-struct tls_setup;
 
 struct stream {
 	int fd; /* owned */
 	struct tls *tls;
-	bool plain_in, plain_out;
-	uint64_t plain_sent;	 /* without TLS, or through shared memory */
-	struct pipe_end in, out; /* unused without shared memory */
-	bool hung_up;		 /* the socket's connection has ended */
-	bool relayed;		 /* the socket is connected to a relay */
+	bool plain_in, plain_out; /* set plain_out only after a complete flush */
+	uint64_t plain_sent;	  /* without TLS, or through shared memory */
+	struct pipe_end in, out;  /* unused without shared memory */
+	bool hung_up;		  /* the socket's connection has ended */
+	bool relayed;		  /* the socket is connected to a relay */
 };
 
-/* Takes ownership of the descriptor. */
-void stream_init(struct stream *stream, int fd);
-int stream_begin_tls(struct stream *stream, struct tls_setup *setup, bool dials, struct error *err);
 /* Switches reads to plaintext. -1: TLS has already consumed some of the plaintext. */
 int stream_plain_in(struct stream *stream, struct error *err);
-void stream_plain_out(struct stream *stream); /* only after a complete flush */
 
 /* Switches to shared memory. -1: bytes are still in flight through the socket. */
 int stream_use_pipes(struct stream *stream, const struct pipe_end *in, const struct pipe_end *out,

@@ -1,9 +1,8 @@
-/* TCP connections between all pairs of ranks. A thread connects to the peers; a progress thread
+/* TCP connections between all pairs of ranks. A thread resumes broken ones; a progress thread
  * moves bytes while no other one waits, and calls the handler. */
 #include "lib/system/limit.h"
 #include "runtime/transport/transport.h"
 
-#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -17,7 +16,6 @@
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/thread.h"
-#include "runtime/transport/connector.h"
 #include "runtime/transport/engine.h"
 #include "runtime/transport/hello.h"
 #include "runtime/transport/host.h"
@@ -72,35 +70,16 @@ struct tcp {
 	const struct net_env *env;
 	struct mailbox *box;
 	struct tls_setup *setup;
-	struct connector *connector;
-	struct hello mine;
+	struct rendezvous *rendezvous;
 	int *streams; /* [world]: connections to each rank, set while connecting */
 	size_t stream_bytes;
 	struct engine *engine;
 	struct host_memory *host; /* memory shared with ranks of this host, or NULL */
 	uint64_t setup_sent;	  /* bytes of the set-up of shared memory */
-	struct pollfd *polls;
 	pthread_t progress;
 	bool running;
 	atomic_bool closing, aborted;
 };
-
-/* Waits for events, until `until` at most, and processes them. */
-static void tcp_turn(struct tcp *self, double until)
-{
-	bool ready = engine_watch(self->engine, self->polls);
-	bool found = poll(self->polls, engine_polls(self->engine),
-			  ready ? 0 : clock_poll_ms(until)) >= 0;
-
-	engine_awake(self->engine, self->polls);
-	if (!found)
-		return;
-	if (mailbox_lead(self->box)) {
-		engine_move(self->engine, self->polls);
-		mailbox_leave(self->box);
-	}
-	mailbox_deliver(self->box, false);
-}
 
 static void *progress(void *arg)
 {
@@ -110,14 +89,14 @@ static void *progress(void *arg)
 
 	while (!self->closing) {
 		mailbox_rest(self->box, quiet_s);
-		tcp_turn(self, clock_now() + 60);
+		engine_progress(self->engine, clock_now() + 60);
 	}
 	start = self->aborted ? -resume_s : clock_now();
 	while (!engine_all_delivered(self->engine) &&
 	       clock_now() < start + (engine_has_suspended(self->engine) ? resume_s : flush_s)) {
 		size_t before = left;
 
-		tcp_turn(self, clock_now() + poll_s);
+		engine_progress(self->engine, clock_now() + poll_s);
 		left = engine_unsent(self->engine);
 		if (left != before && !self->aborted)
 			start = clock_now();
@@ -247,17 +226,16 @@ static int tcp_open(void *state, const void *params, const struct net_env *env,
 {
 	const struct tcp_params *tcp_params = params;
 	struct tcp *self = state;
-	struct rendezvous *rendezvous;
 	int listener = env->listener;
+	struct hello mine = { .version = HELLO_VERSION,
+			      .job = env->job,
+			      .view = env->view,
+			      .rank = env->rank,
+			      .world = env->world,
+			      .encrypt = tcp_params->encrypt,
+			      .streams = tcp_params->streams };
 
 	self->env = env;
-	self->mine = (struct hello){ .version = HELLO_VERSION,
-				     .job = env->job,
-				     .view = env->view,
-				     .rank = env->rank,
-				     .world = env->world,
-				     .encrypt = tcp_params->encrypt,
-				     .streams = tcp_params->streams };
 	self->streams = xcalloc((size_t)env->world, sizeof(*self->streams));
 	for (int rank = 0; rank < env->world; rank++)
 		self->streams[rank] = 1;
@@ -266,28 +244,26 @@ static int tcp_open(void *state, const void *params, const struct net_env *env,
 	self->engine =
 		engine_new(self->box, env, self->streams, engine_params(tcp_params, env), err);
 	if (!self->setup || !self->engine ||
-	    random_bytes(&self->mine.secret, sizeof(self->mine.secret), err) < 0) {
+	    random_bytes(&mine.secret, sizeof(mine.secret), err) < 0) {
 		file_close(&listener);
 		return -1;
 	}
-	rendezvous = rendezvous_new(
+	self->rendezvous = rendezvous_new(
 		&(struct route_env){ .net = env,
 				     .may_relay = tcp_params->relay == RELAY_AUTO &&
 						  env->relay_service && env->relay_service->ask,
 				     .kernel_tls = tcp_params->kernel_tls,
 				     .setup = self->setup,
-				     .mine = self->mine,
+				     .mine = mine,
 				     .engine = self->engine,
 				     .streams = self->streams });
-	self->connector = connector_new(rendezvous, self->engine, self->setup, err);
-	if (!self->connector || connector_wait(self->connector, err) < 0)
+	if (rendezvous_connect(self->rendezvous, err) < 0)
 		return -1;
 	/* BBR is fastest on the fewest connections whose send buffers suffice: the slowest of many
 	 * short flows delays a collective. CUBIC and limits per flow need all connections. */
 	self->stream_bytes = !tcp_params->streams && engine_is_tuned(self->engine)
 				     ? TCP_PATH_WINDOW
 				     : NET_STREAM_BYTES;
-	self->polls = xcalloc(engine_polls(self->engine), sizeof(struct pollfd));
 	if (engine_start(self->engine, err) < 0 ||
 	    thread_start(&self->progress, progress, self, err) < 0)
 		return -1;
@@ -328,13 +304,12 @@ static void tcp_close(void *state)
 		pthread_join(self->progress, NULL);
 	}
 	if (self->engine)
-		engine_stop(self->engine); /* its threads report breaks to the connector */
-	connector_free(self->connector);
+		engine_stop(self->engine); /* its threads report breaks to the rendezvous */
+	rendezvous_free(self->rendezvous);
 	mailbox_free(self->box); /* first, as the connections own the arrivals */
 	engine_free(self->engine);
 	host_free(self->host);
 	tls_setup_free(self->setup);
-	free(self->polls);
 	free(self->streams);
 }
 

@@ -288,10 +288,8 @@ void net_post_send(struct net *net, int peer, uint64_t tag, const void *bytes, s
 	sample_queue(net, peer, tag);
 }
 
-static void post_recv(struct net *net, const struct net_request *receive,
-		      struct net_request *request)
+static void post_recv(struct net *net, struct net_request *request)
 {
-	*request = *receive;
 	net = resolve(net, &request->peer);
 	check_message(net, request->peer, request->bytes, request->length);
 	assert(request->tag < NET_TAG_UNSOLICITED);
@@ -302,24 +300,22 @@ static void post_recv(struct net *net, const struct net_request *receive,
 void net_post_recv(struct net *net, int peer, uint64_t tag, void *bytes, size_t length,
 		   struct net_request *request)
 {
-	struct net_request receive = {
+	*request = (struct net_request){
 		.bytes = bytes, .length = length, .tag = tag, .peer = peer, .receive = true
 	};
-
-	post_recv(net, &receive, request);
+	post_recv(net, request);
 }
 
 void net_post_recv_up_to(struct net *net, int peer, uint64_t tag, void *bytes, size_t most,
 			 struct net_request *request)
 {
-	struct net_request receive = { .bytes = bytes,
-				       .length = most,
-				       .tag = tag,
-				       .peer = peer,
-				       .receive = true,
-				       .up_to = true };
-
-	post_recv(net, &receive, request);
+	*request = (struct net_request){ .bytes = bytes,
+					 .length = most,
+					 .tag = tag,
+					 .peer = peer,
+					 .receive = true,
+					 .up_to = true };
+	post_recv(net, request);
 }
 
 size_t net_received(const struct net_request *request)

@@ -72,7 +72,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 		return -1;
 	assert(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, fds) == 0);
 	box = mailbox_new(&env, (const int[]){ 1, 1 }, deliver, NULL);
-	stream_init(&stream, fds[0]);
+	stream = (struct stream){ .fd = fds[0] };
 	stream.plain_in = stream.plain_out = true;
 	conn = conn_new(box, PEER, 0, &env, &stream);
 	for (size_t i = 0; i < RECEIVES; i++) {

@@ -119,8 +119,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t length)
 	if (length > 4096)
 		return -1;
 	ours = dials ? dial(&mine, &fd) : answer(&mine, &fd);
-	stream_init(&other, fd);
-	assert(stream_begin_tls(&other, setup, !dials, &err) == 0);
+	other = (struct stream){ .fd = fd };
+	other.tls = tls_new(setup, fd, !dials, &err);
+	assert(other.tls);
 	if (keyed)
 		shake_and_say(ours, &other, bytes, length, &result);
 	else

@@ -21,7 +21,7 @@ static struct stream plain_stream(int *other)
 
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, fds),
 			 0);
-	stream_init(&stream, fds[0]);
+	stream = (struct stream){ .fd = fds[0] };
 	stream.plain_in = stream.plain_out = true;
 	*other = fds[1];
 	return stream;

@@ -1,12 +1,12 @@
 /* The engine of tcp: a peer that leaves while its other connections are still being set up. */
 #include "tests/support/unit.h"
 
-#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/system/clock.h"
 #include "runtime/transport/engine.h"
 #include "runtime/transport/mailbox.h"
 #include "runtime/transport/stream.h"
@@ -21,21 +21,10 @@ static int connect_peer(struct engine *engine, int number)
 	int ends[2];
 
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);
-	stream_init(&stream, ends[0]);
+	stream = (struct stream){ .fd = ends[0] };
 	stream.plain_in = stream.plain_out = true;
 	engine_add(engine, 1, number, &stream, false);
 	return ends[1];
-}
-
-static void move(struct engine *engine)
-{
-	struct pollfd polls[16];
-
-	assert_true(engine_polls(engine) <= ARRAY_SIZE(polls));
-	engine_watch(engine, polls);
-	poll(polls, engine_polls(engine), 60000);
-	engine_awake(engine, polls);
-	engine_move(engine, polls);
 }
 
 static void a_peer_that_has_left_gets_no_further_connection(void **state)
@@ -54,7 +43,7 @@ static void a_peer_that_has_left_gets_no_further_connection(void **state)
 	assert_non_null(engine);
 	close(connect_peer(engine, 1));
 	while (mailbox_check(box, 1, &err) == 0)
-		move(engine);
+		engine_progress(engine, clock_now() + 60);
 	assert_string_equal(err.text, "lost rank 1 (node1): connection closed");
 	late = connect_peer(engine, 0);
 	assert_int_equal(read(late, &byte, 1), 0);
