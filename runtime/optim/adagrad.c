@@ -1,6 +1,7 @@
 /* Adagrad (Duchi, Hazan and Singer, JMLR 2011), as PyTorch's. */
+#include "runtime/device/kernels.h"
 #include "runtime/device/optim_step.h"
-#include "runtime/optim/apply.h"
+#include "runtime/gpu/gpu.h"
 #include "runtime/optim/optim.h"
 
 struct adagrad_params {
@@ -33,7 +34,15 @@ static void adagrad_update(const void *params, const struct optim_update *u)
 		.eps = (float)adagrad->eps,
 	};
 
-	apply_adagrad(u, &step);
+	if (u->gpu)
+		gpu_launch_each(u->gpu, GPU_adagrad, u->count,
+				&(struct adagrad_call){ .weight = u->weight,
+							.sum = u->slot[0],
+							.grad = u->grad,
+							.count = u->count,
+							.step = step });
+	else
+		kernels()->adagrad(&step, u->weight, u->slot[0], u->grad, u->count);
 }
 
 const struct optimizer optimizer_adagrad = {

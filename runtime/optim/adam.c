@@ -3,7 +3,8 @@
 
 #include <math.h>
 
-#include "runtime/optim/apply.h"
+#include "runtime/device/kernels.h"
+#include "runtime/gpu/gpu.h"
 #include "runtime/optim/optim.h"
 
 static const struct opt options[] = {
@@ -12,27 +13,37 @@ static const struct opt options[] = {
 
 /* As PyTorch: w -= lr / (1 - beta1^t) * m / (sqrt(v) / root + eps), where root is
  * sqrt(1 - beta2^t); all but m multiplied by it. */
-static struct adam_step adam_step(const struct adam_params *params, const struct optim_update *u)
+static void adam_apply(const struct adam_params *params, const struct optim_update *u, double decay,
+		       double shrink)
 {
 	double t = (double)u->step + 1, root = sqrt(1 - pow(params->beta2, t));
+	struct adam_step step = { .scale = u->scale,
+				  .lr = (float)(u->lr * root / (1 - pow(params->beta1, t))),
+				  .beta1 = (float)params->beta1,
+				  .rest1 = (float)(1 - params->beta1),
+				  .beta2 = (float)params->beta2,
+				  .rest2 = (float)(1 - params->beta2),
+				  .decay = (float)decay,
+				  .shrink = (float)shrink,
+				  .eps = (float)(params->eps * root) };
 
-	return (struct adam_step){ .scale = u->scale,
-				   .lr = (float)(u->lr * root / (1 - pow(params->beta1, t))),
-				   .beta1 = (float)params->beta1,
-				   .rest1 = (float)(1 - params->beta1),
-				   .beta2 = (float)params->beta2,
-				   .rest2 = (float)(1 - params->beta2),
-				   .shrink = 1,
-				   .eps = (float)(params->eps * root) };
+	if (u->gpu)
+		gpu_launch_each(u->gpu, GPU_adam, u->count,
+				&(struct adam_call){ .weight = u->weight,
+						     .mean = u->slot[0],
+						     .square = u->slot[1],
+						     .grad = u->grad,
+						     .count = u->count,
+						     .step = step });
+	else
+		kernels()->adam(&step, u->weight, u->slot[0], u->slot[1], u->grad, u->count);
 }
 
 static void adam_update(const void *params, const struct optim_update *u)
 {
 	const struct adam_params *adam = params;
-	struct adam_step step = adam_step(adam, u);
 
-	step.decay = (float)(u->decays * adam->weight_decay);
-	apply_adam(u, &step);
+	adam_apply(adam, u, u->decays * adam->weight_decay, 1);
 }
 
 const struct optimizer optimizer_adam = {
@@ -54,10 +65,8 @@ static const struct opt adamw_options[] = {
 void adamw_update(const void *params, const struct optim_update *u)
 {
 	const struct adam_params *adamw = params;
-	struct adam_step step = adam_step(adamw, u);
 
-	step.shrink = (float)(1 - u->lr * u->decays * adamw->weight_decay);
-	apply_adam(u, &step);
+	adam_apply(adamw, u, 0, 1 - u->lr * u->decays * adamw->weight_decay);
 }
 
 const struct optimizer optimizer_adamw = {

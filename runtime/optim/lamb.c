@@ -5,8 +5,9 @@
  */
 #include <math.h>
 
+#include "runtime/device/kernels.h"
+#include "runtime/gpu/gpu.h"
 #include "runtime/optim/adam.h"
-#include "runtime/optim/apply.h"
 #include "runtime/optim/optim.h"
 
 static const struct opt options[] = {
@@ -29,11 +30,25 @@ static struct lamb_step lamb_step(const struct adam_params *params, const struct
 				   .eps = (float)(params->eps * root) };
 }
 
+/* Updates the moments, and sums the squares of the weights and of the direction. */
 static void lamb_measure_norms(const void *params, const struct optim_update *u)
 {
 	struct lamb_step step = lamb_step(params, u);
+	uint32_t grid[] = { sum_blocks(u->count), 1, 1 };
 
-	apply_lamb_measure(u, &step);
+	if (u->gpu)
+		gpu_launch(u->gpu, GPU_lamb_measure, grid, SUM_THREADS,
+			   &(struct lamb_measure_call){ .weight = u->weight,
+							.grad = u->grad,
+							.mean = u->slot[0],
+							.square = u->slot[1],
+							.weights = u->device_sums,
+							.directions = u->device_sums + SUM_BLOCKS,
+							.count = u->count,
+							.step = step });
+	else
+		kernels()->lamb_measure(&step, u->weight, u->slot[0], u->slot[1], u->grad, u->count,
+					u->sums);
 }
 
 /* A tensor of norm 0, such as an initial bias, takes the direction unscaled. */
@@ -44,7 +59,15 @@ static void lamb_update(const void *params, const struct optim_update *u)
 	double trust = weight == 0 || direction == 0 ? 1 : weight / direction;
 
 	step.lr = (float)(u->lr * trust);
-	apply_lamb(u, &step);
+	if (u->gpu)
+		gpu_launch_each(u->gpu, GPU_lamb, u->count,
+				&(struct lamb_call){ .weight = u->weight,
+						     .mean = u->slot[0],
+						     .square = u->slot[1],
+						     .count = u->count,
+						     .step = step });
+	else
+		kernels()->lamb(&step, u->weight, u->slot[0], u->slot[1], u->count);
 }
 
 const struct optimizer optimizer_lamb = {

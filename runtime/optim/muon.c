@@ -5,12 +5,15 @@
  * LLM training", arXiv 2502.16982, equation 4).
  */
 #include <math.h>
+#include <string.h>
 
 #include "runtime/device/cpu.h"
 #include "runtime/device/denormal.h"
+#include "runtime/device/kernels.h"
+#include "runtime/gpu/gpu.h"
 #include "runtime/optim/adam.h"
-#include "runtime/optim/apply.h"
 #include "runtime/optim/optim.h"
+#include "runtime/optim/sgd.h"
 
 enum { ITERATIONS = 5 };
 
@@ -26,6 +29,59 @@ static const struct opt options[] = {
 	  "Nesterov momentum of the hidden weight matrices", .min = 0, .max = 0.999999 },
 	{ 0 }
 };
+
+static void apply_clear(const struct optim_update *u, float *y, size_t count)
+{
+	if (u->gpu)
+		gpu_clear(u->gpu, y, count * sizeof(*y));
+	else
+		memset(y, 0, count * sizeof(*y));
+}
+
+/* y = factor * x, as an SGD step from zero; the arrays must not overlap. */
+static void apply_scale(const struct optim_update *u, float *y, float factor, const float *x,
+			size_t count)
+{
+	apply_clear(u, y, count);
+	sgd_apply(&(struct optim_update){ .weight = y, .grad = x, .count = count, .gpu = u->gpu },
+		  &(struct sgd_step){ .scale = factor, .lr = -1 });
+}
+
+/* Waits for the GPU, and overwrites u->device_sums. */
+static double apply_sum_squares(const struct optim_update *u, const float *x, size_t count)
+{
+	uint32_t grid[] = { sum_blocks(count), 1, 1 };
+	double parts[SUM_BLOCKS] = { 0 }, sum = 0;
+
+	if (!u->gpu)
+		return cpu_sum_squares(x, count);
+	gpu_launch(u->gpu, GPU_squares, grid, SUM_THREADS,
+		   &(struct squares_call){ .x = x, .sums = u->device_sums, .count = count });
+	gpu_down(u->gpu, GPU_COMPUTE, parts, u->device_sums, grid[0] * sizeof(*parts));
+	gpu_wait(u->gpu, GPU_COMPUTE);
+	for (size_t i = 0; i < grid[0]; i++)
+		sum += parts[i];
+	return sum;
+}
+
+/* Replicas must stay equal whether or not their hosts have OpenBLAS. */
+static void apply_gemm(const struct optim_update *u, struct cpu_gemm gemm)
+{
+	gemm.pool = u->pool;
+	gemm.alike = true;
+	if (u->gpu)
+		gpu_gemm(u->gpu, &(struct gpu_gemm){ .ta = gemm.ta,
+						     .tb = gemm.tb,
+						     .m = gemm.m,
+						     .n = gemm.n,
+						     .k = gemm.k,
+						     .a = gemm.a,
+						     .b = gemm.b,
+						     .beta = gemm.beta,
+						     .c = gemm.c });
+	else
+		cpu_gemm(&gemm);
+}
 
 static size_t gram_side(size_t rows, size_t columns)
 {
@@ -83,7 +139,7 @@ static void find_direction(const struct optim_update *u, float momentum, float *
 
 	from_zero.weight = direction;
 	apply_clear(u, direction, u->count);
-	apply_sgd(&from_zero, &(struct sgd_step){ .scale = u->scale,
+	sgd_apply(&from_zero, &(struct sgd_step){ .scale = u->scale,
 						  .lr = -1,
 						  .momentum = momentum,
 						  .rest = 1,
@@ -106,7 +162,7 @@ static void muon_update_matrix(const void *params, const struct optim_update *u)
 	for (size_t i = 0; i < ITERATIONS; i++)
 		newton_schulz(u, x[(i + 1) % 2], x[i % 2]);
 	last.grad = x[ITERATIONS % 2];
-	apply_sgd(&last, &(struct sgd_step){ .scale = (float)(0.2 * sqrt((double)longer)),
+	sgd_apply(&last, &(struct sgd_step){ .scale = (float)(0.2 * sqrt((double)longer)),
 					     .decay = (float)(u->decays * muon->adam.weight_decay),
 					     .lr = (float)u->lr });
 }

@@ -123,29 +123,6 @@ static size_t place_of_sum(size_t piece, size_t sum)
 	return (piece * ALL_SUMS + sum) * SUM_BLOCKS;
 }
 
-/* Points `update` at the device arrays of slice i, which starts at `offset`. */
-static void optim_gpu_update(const struct optim_gpu *resident, size_t i, size_t offset,
-			     struct optim_update *update)
-{
-	for (size_t k = 0; k < OPTIM_SLOTS; k++)
-		update->slot[k] = resident->slot[k].host ? resident->slot[k].device + offset : NULL;
-	update->scratch = resident->scratch;
-	update->gpu = resident->gpu;
-	update->device_sums = resident->sums + place_of_sum(i, 0);
-}
-
-/* Sums the squares of a slice's gradient into sum number OPTIM_SUMS. */
-static void optim_gpu_squares(const struct optim_gpu *resident, size_t i, const float *grad,
-			      size_t count)
-{
-	uint32_t grid[] = { sum_blocks(count), 1, 1 };
-
-	gpu_launch(resident->gpu, GPU_squares, grid, SUM_THREADS,
-		   &(struct squares_call){ .x = grad,
-					   .sums = resident->sums + place_of_sum(i, OPTIM_SUMS),
-					   .count = count });
-}
-
 /* Waits for the sums of all slices. */
 static void optim_gpu_wait(struct optim_gpu *resident)
 {
@@ -325,20 +302,29 @@ double optim_lr(const struct optim *optim, size_t step)
 	       optim->schedule->factor(env->schedule->params, step - warmup, env->steps - warmup);
 }
 
-/* Returns the update of a piece's part in the shard, without its sums and the slots on a GPU. */
+/* Returns the update of a piece's part in the shard, without its sums. */
 static struct optim_update update_of(const struct pass *pass, const struct piece *piece)
 {
 	struct optim_update update = pass->update;
-	float *const *slot = pass->optim->slot;
+	const struct optim *optim = pass->optim;
+	const struct optim_gpu *resident = optim->resident;
 	size_t offset;
 
 	update.decays = piece->decays;
 	update.count = piece->count;
-	offset = clip_to_shard(pass->optim, piece->offset, &update.count);
+	offset = clip_to_shard(optim, piece->offset, &update.count);
 	update.weight += offset;
 	update.grad += offset;
-	for (size_t i = 0; i < OPTIM_SLOTS; i++)
-		update.slot[i] = slot[i] ? slot[i] + (offset - pass->optim->first) : NULL;
+	for (size_t i = 0; i < OPTIM_SLOTS; i++) {
+		float *slot = resident ? resident->slot[i].device : optim->slot[i];
+
+		update.slot[i] = slot ? slot + (offset - optim->first) : NULL;
+	}
+	if (resident) {
+		update.gpu = resident->gpu;
+		update.device_sums =
+			resident->sums + place_of_sum((size_t)(piece - optim->pieces), 0);
+	}
 	return update;
 }
 
@@ -370,13 +356,15 @@ static void pass_all_gpu(const struct pass *pass)
 	for (size_t i = 0; i < optim->piece_count; i++) {
 		struct piece *piece = &optim->pieces[i];
 		struct optim_update update = update_of(pass, piece);
-		size_t offset = (size_t)(update.grad - pass->update.grad);
 
-		optim_gpu_update(optim->resident, i, offset - optim->first, &update);
 		update.sums = piece->sums;
 		if (pass->squares)
-			optim_gpu_squares(optim->resident, i, pass->update.grad + piece->offset,
-					  piece->count);
+			gpu_launch(update.gpu, GPU_squares,
+				   (uint32_t[]){ sum_blocks(piece->count), 1, 1 }, SUM_THREADS,
+				   &(struct squares_call){ .x = pass->update.grad + piece->offset,
+							   .sums = update.device_sums +
+								   OPTIM_SUMS * SUM_BLOCKS,
+							   .count = piece->count });
 		if (pass->call && update.count && !piece->matrix)
 			pass->call(optim->env.optimizer->params, &update);
 	}
@@ -477,10 +465,8 @@ static void update_matrices(const struct pass *pass)
 		update = update_of(pass, piece);
 		update.count = piece->matrix->count;
 		update.rows = piece->matrix->shape.dim[0];
-		update.scratch = optim->scratch;
+		update.scratch = optim->resident ? optim->resident->scratch : optim->scratch;
 		update.pool = optim->env.pool;
-		if (optim->resident)
-			optim_gpu_update(optim->resident, i, piece->offset, &update);
 		optim->optimizer->update_matrix(optim->env.optimizer->params, &update);
 	}
 }

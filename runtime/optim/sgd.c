@@ -1,9 +1,12 @@
 /* Stochastic gradient descent with momentum, as PyTorch's: the velocity holds gradients, not steps.
  */
+#include "runtime/optim/sgd.h"
+
 #include <stdbool.h>
 
+#include "runtime/device/kernels.h"
 #include "runtime/device/optim_step.h"
-#include "runtime/optim/apply.h"
+#include "runtime/gpu/gpu.h"
 #include "runtime/optim/optim.h"
 
 struct sgd_params {
@@ -26,6 +29,22 @@ static const struct opt options[] = {
 	{ 0 }
 };
 
+void sgd_apply(const struct optim_update *u, const struct sgd_step *step)
+{
+	if (u->gpu)
+		gpu_launch_each(
+			u->gpu, GPU_sgd, u->count,
+			&(struct sgd_call){ .weight = u->weight,
+					    .velocity = step->momentum == 0 ? NULL : u->slot[0],
+					    .grad = u->grad,
+					    .count = u->count,
+					    .step = *step });
+	else if (step->momentum == 0)
+		kernels()->sgd(step, u->weight, u->grad, u->count);
+	else
+		kernels()->sgd_momentum(step, u->weight, u->slot[0], u->grad, u->count);
+}
+
 static void sgd_update(const void *params, const struct optim_update *u)
 {
 	const struct sgd_params *sgd = params;
@@ -39,7 +58,7 @@ static void sgd_update(const void *params, const struct optim_update *u)
 		.of_velocity = sgd->nesterov ? (float)sgd->momentum : 1,
 	};
 
-	apply_sgd(u, &step);
+	sgd_apply(u, &step);
 }
 
 /* Momentum multiplies the effect of weight decay in the velocity, by 1 / (1 - momentum). */
