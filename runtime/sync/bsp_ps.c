@@ -6,19 +6,15 @@
  */
 #include "runtime/sync/server/server.h"
 
-struct params {
-	struct server_params server;
-};
-
-static const struct opt options[] = { SERVER_OPTIONS(struct params, server), { 0 } };
+static const struct opt options[] = { SERVER_OPTIONS, { 0 } };
 
 static int bsp_ps_init(void *memory, const void *params, const struct sync_env *env,
 		       struct error *err)
 {
-	const struct params *given = params;
-	struct server_rule rule = { .bound = 1, .rounds = true };
+	struct server_params server = *(const struct server_params *)params;
 
-	return server_init(memory, &given->server, &rule, env, err);
+	server.rule = (struct server_rule){ .bound = 1, .rounds = true };
+	return server_init(memory, &server, env, err);
 }
 
 /* A holder keeps every rank's update until the round is complete. */
@@ -34,7 +30,7 @@ const struct sync_strategy sync_bsp_ps = {
 	.entry = { .name = "bsp_ps",
 		   .summary = "bulk synchronous parameter server",
 		   .options = options,
-		   .params_size = sizeof(struct params) },
+		   .params_size = sizeof(struct server_params) },
 	.state_size = sizeof(struct server *),
 	.arrays = server_arrays,
 	.memory = bsp_ps_memory,

@@ -49,8 +49,7 @@ static int choco_init(void *memory, const void *params, const struct sync_env *e
 
 	if (topology_undirected(&graph, &given->topology, env, err) < 0)
 		return -1;
-	estimate_init(&state->estimate, env, mixing_metropolis(&graph, env->world->index),
-		      given->gamma);
+	estimate_init(&state->estimate, env, mixing_metropolis(&graph, env), given->gamma);
 	graph_release(&graph);
 	return 0;
 }
@@ -88,5 +87,4 @@ const struct sync_strategy sync_choco = {
 	.init = choco_init,
 	.weights = choco_weights,
 	.report = estimate_report,
-	.fini = estimate_fini,
 };

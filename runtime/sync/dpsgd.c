@@ -44,7 +44,7 @@ static int dpsgd_init(void *memory, const void *params, const struct sync_env *e
 	state->consensus = NAN;
 	if (topology_undirected(&graph, &((const struct params *)params)->topology, env, err) < 0)
 		return -1;
-	state->mixing = mixing_metropolis(&graph, env->world->index);
+	state->mixing = mixing_metropolis(&graph, env);
 	graph_release(&graph);
 	return 0;
 }
@@ -73,13 +73,6 @@ static void dpsgd_report(void *memory, struct drift *out)
 	out->consensus = state->consensus;
 }
 
-static void dpsgd_fini(void *memory)
-{
-	struct state *state = memory;
-
-	mixing_release(&state->mixing);
-}
-
 const struct sync_strategy sync_dpsgd = {
 	.entry = { .name = "dpsgd",
 		   .summary = "decentralised SGD: local steps, then gossip averaging",
@@ -94,5 +87,4 @@ const struct sync_strategy sync_dpsgd = {
 	.init = dpsgd_init,
 	.weights = dpsgd_weights,
 	.report = dpsgd_report,
-	.fini = dpsgd_fini,
 };

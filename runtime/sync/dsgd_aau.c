@@ -93,7 +93,6 @@ static void dsgd_aau_fini(void *memory)
 {
 	struct state *state = memory;
 
-	group_average_free(state->average);
 	pathsearch_release(&state->search);
 	graph_release(&state->graph);
 }

@@ -185,9 +185,7 @@ const struct sync_strategy sync_fedavg = {
 	.state_size = sizeof(struct state),
 	.arrays = round_arrays,
 	.payload = SYNC_PAYLOAD_GROUP_DELTAS,
-	.own_samples = true,
-	.weighs = true,
-	.memory = round_memory,
+	SERVICE_STRATEGY,
 	.planning = { .advise = fedavg_advise,
 		      .check = fedavg_check,
 		      .wants_links = round_aggregates,
@@ -198,7 +196,5 @@ const struct sync_strategy sync_fedavg = {
 	.average = round_begin,
 	.weights = round_weights,
 	.skips = round_skips,
-	.report = round_report,
 	.aggregate = round_aggregate,
-	.fini = service_fini,
 };

@@ -23,21 +23,19 @@
 
 struct params {
 	struct server_params server;
-	struct dampening dampening;
-	size_t tolerate, window, warmup;
-	bool hatch;
+	struct kardam_params filter;
 };
 
 static const struct opt options[] = {
-	SERVER_OPTIONS(struct params, server),
-	DAMPENING_OPTIONS(struct params, dampening, "exponential"),
-	{ "tolerate", OPT_COUNT, offsetof(struct params, tolerate), "0",
+	SERVER_OPTIONS,
+	DAMPENING_OPTIONS(struct server_params, rule.dampening, "exponential"),
+	{ "tolerate", OPT_COUNT, offsetof(struct params, filter.f), "0",
 	  "Byzantine ranks to tolerate; 0: the maximum, (ranks - 1) / 3", .max = 65534 },
-	{ "window", OPT_COUNT, offsetof(struct params, window), "25",
+	{ "window", OPT_COUNT, offsetof(struct params, filter.window), "25",
 	  "number of Lipschitz coefficients kept per rank", .min = 1, .max = 1e6 },
-	{ "warmup", OPT_COUNT, offsetof(struct params, warmup), "0",
+	{ "warmup", OPT_COUNT, offsetof(struct params, filter.warmup), "0",
 	  "initial updates that skip the Lipschitz filter; 0: two per rank", .max = 1e9 },
-	{ "hatch", OPT_BOOL, offsetof(struct params, hatch), "no",
+	{ "hatch", OPT_BOOL, offsetof(struct params, filter.hatch), "no",
 	  "avoid stalls by accepting an update after as many consecutive rejections as there are "
 	  "ranks" },
 	{ 0 }
@@ -138,19 +136,14 @@ static void done(void *arg, const float *from, const float *update)
 	state->stepped = true;
 }
 
-static int open_filter(struct state *state, const struct params *given, struct error *err)
+static int open_filter(struct state *state, struct kardam_params params, struct error *err)
 {
-	struct kardam_params params = { .workers = state->ranks,
-					.f = given->tolerate,
-					.window = given->window,
-					.warmup = given->warmup,
-					.hatch = given->hatch };
-
-	if (state->ranks < 3 * given->tolerate + 1)
+	if (state->ranks < 3 * params.f + 1)
 		return error_set(err,
 				 "sync.tolerate: %zu is too high for %zu ranks; tolerating that "
 				 "many Byzantine (faulty) ranks requires at least %zu ranks",
-				 given->tolerate, state->ranks, 3 * given->tolerate + 1);
+				 params.f, state->ranks, 3 * params.f + 1);
+	params.workers = state->ranks;
 	if (params.f == 0)
 		params.f = (state->ranks - 1) / 3;
 	if (params.warmup == 0)
@@ -164,16 +157,15 @@ static int kardam_init(void *memory, const void *params, const struct sync_env *
 {
 	struct state *state = memory;
 	const struct params *given = params;
-	struct server_rule rule = { .dampening = given->dampening,
-				    .judge = &state->judge,
-				    .witness = &state->witness };
+	struct server_params server = given->server;
 
 	state->ranks = (size_t)env->world->count;
 	state->total = env->count;
 	state->judge = (struct param_shard_judge){ state, kardam_judge, takes, replied };
 	state->witness = (struct server_witness){ state, kardam_report, done };
-	if (open_filter(state, given, err) < 0 ||
-	    server_init(state, &given->server, &rule, env, err) < 0)
+	server.rule.judge = &state->judge;
+	server.rule.witness = &state->witness;
+	if (open_filter(state, given->filter, err) < 0 || server_init(state, &server, env, err) < 0)
 		return -1;
 	state->count = server_holds(state->server);
 	state->given = sync_own(env, xaligned(state->ranks * state->count * sizeof(float)));

@@ -29,31 +29,17 @@ static const struct opt options[] = {
 	{ 0 }
 };
 
-struct state {
-	struct group_average *average; /* first */
-	struct prague_groups *groups;
-};
-
 static int prague_init(void *memory, const void *params, const struct sync_env *env,
 		       struct error *err)
 {
 	const struct params *given = params;
-	struct state *state = memory;
-	size_t world = (size_t)env->world->count;
+	struct group_average **average = memory;
+	struct prague_groups *groups = prague_groups_new(env, given->group, given->lag);
+	int partners = (int)numbers_min(given->group, (size_t)env->world->count) - 1;
 
 	(void)err;
-	state->groups = prague_groups_new(env->world->count, given->group, given->lag, env->seed);
-	state->average = group_average_new(env, &prague_rule, state->groups,
-					   (int)(given->group < world ? given->group : world) - 1);
+	*average = group_average_new(env, &prague_rule, groups, partners);
 	return 0;
-}
-
-static void prague_fini(void *memory)
-{
-	struct state *state = memory;
-
-	group_average_free(state->average);
-	prague_groups_free(state->groups);
 }
 
 static struct sync_memory prague_memory(const void *params, const struct sync_sizes *sizes)
@@ -77,7 +63,7 @@ const struct sync_strategy sync_prague = {
 		   .summary = "partial allreduce: averages in small random groups",
 		   .options = options,
 		   .params_size = sizeof(struct params) },
-	.state_size = sizeof(struct state),
+	.state_size = sizeof(struct group_average *),
 	.payload = SYNC_PAYLOAD_RAW_WEIGHTS,
 	.own_samples = true,
 	.async = &group_average_async,
@@ -86,6 +72,5 @@ const struct sync_strategy sync_prague = {
 	.init = prague_init,
 	.report = group_average_report,
 	.serve = group_average_serve,
-	.fini = prague_fini,
 	.planning = { .pattern = prague_pattern },
 };

@@ -52,7 +52,7 @@ static int push_sum_compressed_init(void *memory, const void *params, const stru
 	struct graph graph = topology_directed(&given->topology, env, 0);
 
 	(void)err;
-	estimate_init(&state->estimate, env, mixing_push(&graph, env->world->index), given->gamma);
+	estimate_init(&state->estimate, env, mixing_push(&graph, env), given->gamma);
 	graph_release(&graph);
 	state->pushing.count = env->count;
 	return 0;
@@ -110,5 +110,4 @@ const struct sync_strategy sync_push_sum_compressed = {
 	.init = push_sum_compressed_init,
 	.weights = push_sum_compressed_weights,
 	.report = estimate_report,
-	.fini = estimate_fini,
 };

@@ -12,7 +12,6 @@
 #include "runtime/sync/core/strategy.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
@@ -52,11 +51,11 @@ static int sgp_init(void *memory, const void *params, const struct sync_env *env
 	state->consensus = NAN;
 	state->pushing.count = env->count;
 	state->mixing_count = topology_period(topology, env->world->count);
-	state->mixings = xcalloc(state->mixing_count, sizeof(*state->mixings));
+	state->mixings = sync_own(env, xcalloc(state->mixing_count, sizeof(*state->mixings)));
 	for (size_t i = 0; i < state->mixing_count; i++) {
 		struct graph graph = topology_directed(topology, env, i);
 
-		state->mixings[i] = mixing_push(&graph, env->world->index);
+		state->mixings[i] = mixing_push(&graph, env);
 		graph_release(&graph);
 	}
 	return 0;
@@ -95,15 +94,6 @@ static void sgp_report(void *memory, struct drift *out)
 	out->consensus = state->consensus;
 }
 
-static void sgp_fini(void *memory)
-{
-	struct state *state = memory;
-
-	for (size_t i = 0; i < state->mixing_count; i++)
-		mixing_release(&state->mixings[i]);
-	free(state->mixings);
-}
-
 const struct sync_strategy sync_sgp = {
 	.entry = { .name = "sgp",
 		   .summary = "stochastic gradient push: gossip on a directed graph",
@@ -118,5 +108,4 @@ const struct sync_strategy sync_sgp = {
 	.init = sgp_init,
 	.weights = sgp_weights,
 	.report = sgp_report,
-	.fini = sgp_fini,
 };

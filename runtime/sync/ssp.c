@@ -7,41 +7,31 @@
 #include "lib/base/error.h"
 #include "runtime/sync/server/server.h"
 
-struct params {
-	struct server_params server;
-	struct dampening dampening;
-	size_t bound;
-	bool overlap;
-};
-
 static const struct opt options[] = {
-	SERVER_OPTIONS(struct params, server),
-	SERVER_OVERLAP(struct params, overlap),
-	{ "bound", OPT_COUNT, offsetof(struct params, bound), "4",
+	SERVER_OPTIONS,
+	SERVER_OVERLAP,
+	{ "bound", OPT_COUNT, offsetof(struct server_params, rule.bound), "4",
 	  "staleness bound: maximum steps that a rank may be ahead of another", .min = 1,
 	  .max = 1e6 },
-	DAMPENING_OPTIONS(struct params, dampening, "constant"),
+	DAMPENING_OPTIONS(struct server_params, rule.dampening, "constant"),
 	{ 0 }
 };
 
 static int ssp_init(void *memory, const void *params, const struct sync_env *env, struct error *err)
 {
-	const struct params *given = params;
-	struct server_rule rule = { .dampening = given->dampening,
-				    .bound = given->bound,
-				    .overlap = given->overlap };
+	const struct server_params *given = params;
 
-	if (given->overlap && given->bound < 2)
+	if (given->rule.overlap && given->rule.bound < 2)
 		return error_set(err, "sync.bound: must be at least 2 with sync.overlap; increase "
 				      "it, or set sync.overlap: no");
-	return server_init(memory, &given->server, &rule, env, err);
+	return server_init(memory, params, env, err);
 }
 
 const struct sync_strategy sync_ssp = {
 	.entry = { .name = "ssp",
 		   .summary = "stale synchronous parameter server, with a staleness bound",
 		   .options = options,
-		   .params_size = sizeof(struct params) },
+		   .params_size = sizeof(struct server_params) },
 	.state_size = sizeof(struct server *),
 	.arrays = server_arrays,
 	.memory = server_memory,

@@ -10,13 +10,15 @@
  * The loop sees only the shard that the rank owns. Returning the weights does not disturb a round,
  * and the assignment depends only on the seed and the step, so the shards are the whole state.
  */
-#include "runtime/methods/ist/subnets.h"
-
+#include <math.h>
 #include <stdlib.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
+#include "lib/config/setting.h"
+#include "lib/plan/pattern.h"
 #include "lib/system/file_watch.h"
 #include "runtime/data/core/loader.h"
 #include "runtime/infer/evaluate.h"
@@ -25,6 +27,7 @@
 #include "runtime/job/job_memory.h"
 #include "runtime/job/job_model.h"
 #include "runtime/job/job_parallel.h"
+#include "runtime/job/method.h"
 #include "runtime/methods/ist/subnet.h"
 #include "runtime/methods/ist/subnet_blocks.h"
 #include "runtime/model/weights.h"
@@ -34,6 +37,10 @@
 
 /* Samples per evaluation pass. Each pass costs a collective per layer. */
 enum { SUBNET_TEST_BATCH = 512 };
+
+struct ist_params {
+	size_t period;
+};
 
 /* A shallow copy of a job, whose whole model is one subnet. It must not be moved. */
 struct subnet_job {
@@ -91,8 +98,9 @@ static void add_shard(struct job_memory *memory, const struct job *job, const st
 	memory->checkpoint = block + slots;
 }
 
-int subnet_job_memory(struct job_memory *out, const struct job *job, const struct model_env *whole,
-		      const struct memory_env *env, struct error *err)
+static int subnet_job_memory(struct job_memory *out, const struct job *job,
+			     const struct model_env *whole, const struct memory_env *env,
+			     struct error *err)
 {
 	struct model_part part = job_model_part(job, &env->position);
 	size_t members = part.members ? part.members : 1;
@@ -124,8 +132,8 @@ int subnet_job_memory(struct job_memory *out, const struct job *job, const struc
 	return status;
 }
 
-int subnet_job_check_model(const struct job *job, const struct model *whole, size_t ranks,
-			   struct error *err)
+static int subnet_job_check_model(const struct job *job, const struct model *whole, size_t ranks,
+				  struct error *err)
 {
 	struct error why, other;
 
@@ -408,7 +416,7 @@ static int init_shard(struct backend *backend, const struct backend_env *env, st
 	return file_watch_verify(env->inputs, path, err);
 }
 
-int subnets_new(struct backend **out, const struct backend_env *env, struct error *err)
+static int subnets_new(struct backend **out, const struct backend_env *env, struct error *err)
 {
 	const struct job *job = env->job;
 	struct model_part part = job_model_part(job, &env->position);
@@ -442,3 +450,75 @@ int subnets_new(struct backend **out, const struct backend_env *env, struct erro
 	*out = backend;
 	return 0;
 }
+
+static const struct opt options[] = {
+	{ "period", OPT_COUNT, offsetof(struct ist_params, period), "20",
+	  "steps between reassignments of the hidden units; also called local_steps", .min = 1,
+	  .max = 1e9 },
+	{ 0 }
+};
+
+static void ist_expand(struct settings *given)
+{
+	if (!settings_find(given, "sync.local_steps"))
+		return;
+	settings_remove(given, "sync.period");
+	setting_rename(given, settings_find(given, "sync.local_steps"), "sync.period");
+}
+
+/*
+ * Subnets scale their activations by the number of ranks n, which lowers the largest stable rate.
+ * On Fashion-MNIST with 2 to 8 ranks, n lr / sqrt(1 - momentum) predicts the result of sgd: 0.6
+ * trains well, and 1.3 loses accuracy or overflows.
+ */
+static void ist_advise(const struct job *job, const struct settings *resolved, size_t ranks,
+		       struct buf *out)
+{
+	const struct optimizer *optimizer = PART_AS(&job->optimizer, struct optimizer);
+	double lr, momentum, limit;
+
+	(void)resolved;
+	if (ranks < 2 || !optimizer || !optimizer->velocity)
+		return;
+	lr = *(const double *)job->optimizer.params;
+	momentum = optimizer->momentum(job->optimizer.params, false).keep;
+	limit = sqrt(1 - momentum) / (double)ranks;
+	if (lr > limit)
+		buf_addf(out,
+			 "on %zu ranks, training can diverge with learning rate %g and momentum "
+			 "%g; set train.optimizer.lr=%.1g",
+			 ranks, lr, momentum, 0.6 * limit);
+}
+
+static const struct method method = {
+	.splits_model = true,
+	.rules = { .expand = ist_expand,
+		   .check_model = subnet_job_check_model,
+		   .advise = ist_advise },
+	.create = subnets_new,
+	.memory = subnet_job_memory,
+};
+
+static void ist_pattern(const void *params, const struct sync_env *env, struct pattern *out)
+{
+	const struct ist_params *given = params;
+
+	pattern_add_group(out, given->period, env->world->ranks, env->world->count);
+}
+
+/* All ranks together hold one replica, so the strategy has no hooks; the backend communicates. */
+const struct sync_strategy sync_ist = {
+	.entry = { .name = "ist",
+		   .summary = "independent subnet training: each rank trains a part of an MLP",
+		   .options = options,
+		   .params_size = sizeof(struct ist_params) },
+	.payload = SYNC_PAYLOAD_RAW_GRADIENTS,
+	.excludes = FEATURE(PRETRAINED) | FEATURE(ON_HOSTS) | FEATURE(GPU) |
+		    FEATURE(MEASURED_SHARES) | FEATURES_PARALLEL | FEATURE(RANK_ORDER) |
+		    FEATURE(PRIVATE) | FEATURE(PLANNED_ORDER) | FEATURE(ALLREDUCE) |
+		    FEATURE(AUTO_SCHEME) | FEATURE(AUTO) | FEATURE(CORRUPTION) | FEATURE(ORPHANS),
+	.alternative = "set sync.strategy=local_sgd",
+	.replicated = true,
+	.method = &method,
+	.planning = { .pattern = ist_pattern },
+};

@@ -227,13 +227,6 @@ static struct sync_memory mspd_memory(const void *params, const struct sync_size
 	return (struct sync_memory){ .arrays = OBJECTIVE_COPIES + 3 };
 }
 
-static void mspd_fini(void *memory)
-{
-	struct state *state = memory;
-
-	chebyshev_release(&state->gossip);
-}
-
 static const struct solver solver = { .iterations = 200,
 				      .needs_convex = true,
 				      .iterate = mspd_iterate };
@@ -259,5 +252,4 @@ const struct sync_strategy sync_mspd = {
 		      .describe = mspd_describe },
 	SOLVER_MEMBERS(&solver),
 	.init = mspd_init,
-	.fini = mspd_fini,
 };

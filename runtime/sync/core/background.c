@@ -71,7 +71,8 @@ static void background_destroy(struct background *background)
 	free(background);
 }
 
-struct background *background_new(background_job *job, void *arg, struct error *err)
+struct background *background_new(const char *name, background_job *job, void *arg,
+				  struct error *err)
 {
 	struct background *background = xcalloc(1, sizeof(*background));
 	int problem;
@@ -83,17 +84,20 @@ struct background *background_new(background_job *job, void *arg, struct error *
 	problem = pthread_create(&background->thread, NULL, run_jobs, background);
 	if (problem == 0)
 		return background;
-	error_set(err, "cannot start the thread for background averages: %s", strerror(problem));
+	error_set(err, "cannot start the %s: %s", name, strerror(problem));
 	background_destroy(background);
 	return NULL;
 }
 
-void background_add(struct background *background)
+size_t background_add(struct background *background)
 {
+	size_t count;
+
 	enter(background);
-	background->added++;
+	count = ++background->added;
 	pthread_cond_broadcast(&background->changed);
 	pthread_mutex_unlock(&background->lock);
+	return count;
 }
 
 int background_wait(struct background *background, size_t count, struct error *err)

@@ -20,6 +20,7 @@
 #include "runtime/exchange/exchange.h"
 #include "runtime/exchange/offload.h"
 #include "runtime/exchange/overflow.h"
+#include "runtime/sync/core/background.h"
 #include "runtime/sync/core/batch.h"
 #include "runtime/sync/core/pace.h"
 #include "runtime/sync/core/sync_internal.h"
@@ -30,62 +31,45 @@
  * communication thread. */
 enum { TRAINING = 15 };
 
-/* Runs unlocked: the fields it reads do not change while work is left. */
-static int exchange_next(struct sync *sync, double *took_s, struct error *err)
+static int exchange_batch(struct sync *sync, struct error *err)
 {
-	const struct sync_strategy *strategy = sync->strategy;
-	double begin = clock_now();
-	int status;
+	const size_t *first = sync->firsts + sync->exchanged;
+	struct buckets batch = { sync->grad, sync->bounds + *first, first[1] - *first };
+	int status = overflow_unscale(sync->env.exchange, sync->loss_scale, &batch, err);
 
-	if (sync->weight) {
-		status = strategy->average(sync->state, sync->step, sync->weight, err);
-	} else {
-		const size_t *first = sync->firsts + sync->exchanged;
-		struct buckets batch = { sync->grad, sync->bounds + *first, first[1] - *first };
-
-		status = overflow_unscale(sync->env.exchange, sync->loss_scale, &batch, err);
-		if (status == 0)
-			status = strategy->gradients(sync->state, sync->step, &batch, err);
-		status =
-			overflow_rescale(sync->env.exchange, sync->loss_scale, &batch, status, err);
-	}
-	*took_s = clock_now() - begin;
-	return status;
+	if (status == 0)
+		status = sync->strategy->gradients(sync->state, sync->step, &batch, err);
+	return overflow_rescale(sync->env.exchange, sync->loss_scale, &batch, status, err);
 }
 
-static bool is_done(const struct sync *sync)
-{
-	return !sync->weight && sync->exchanged == sync->batches;
-}
-
-static void *communicate(void *arg)
+/* Runs a job of the communication thread. Failures go to sync_fail. */
+static int communicate(void *arg, size_t number, struct error *err)
 {
 	struct sync *sync = arg;
 
-	pthread_mutex_lock(&sync->lock);
-	while (!sync->stop) {
-		struct error err;
-		double took_s;
+	(void)number;
+	if (!sync->stop && sync_check(sync, err) == 0) {
+		double begin = clock_now();
+		int status = sync->weight ? sync->strategy->average(sync->state, sync->step,
+								    sync->weight, err)
+					  : exchange_batch(sync, err);
 
-		if (is_done(sync)) {
-			pthread_cond_wait(&sync->changed, &sync->lock);
-			continue;
-		}
-		if (!sync->failed) {
-			pthread_mutex_unlock(&sync->lock);
-			if (exchange_next(sync, &took_s, &err) < 0)
-				sync_fail(sync, &err);
-			pthread_mutex_lock(&sync->lock);
-			sync->times.comm_s += took_s;
-		}
-		if (sync->weight)
-			sync->weight = NULL;
-		else
-			sync->exchanged++;
-		pthread_cond_broadcast(&sync->changed);
+		sync_overlapped(sync, clock_now() - begin);
+		if (status < 0)
+			sync_fail(sync, err);
 	}
-	pthread_mutex_unlock(&sync->lock);
-	return NULL;
+	if (sync->weight)
+		sync->weight = NULL;
+	else
+		sync->exchanged++;
+	return 0;
+}
+
+/* Passes the buckets since the last batch to the communication thread. */
+static void end_batch(struct sync *sync)
+{
+	sync->firsts[++sync->batches] = sync->cut;
+	sync->jobs = background_add(sync->background);
 }
 
 void sync_overlapped(struct sync *sync, double seconds)
@@ -93,20 +77,6 @@ void sync_overlapped(struct sync *sync, double seconds)
 	pthread_mutex_lock(&sync->lock);
 	sync->times.comm_s += seconds;
 	pthread_mutex_unlock(&sync->lock);
-}
-
-static int start_thread(struct sync *sync, struct error *err)
-{
-	int problem;
-
-	if (!sync->strategy->gradients && !sync->strategy->average)
-		return 0;
-	problem = pthread_create(&sync->thread, NULL, communicate, sync);
-	if (problem != 0)
-		return error_set(err, "cannot start the communication thread: %s",
-				 strerror(problem));
-	sync->threaded = true;
-	return 0;
 }
 
 /*
@@ -183,7 +153,6 @@ static int sync_start(struct sync *sync, const struct part *strategy,
 	sync->bounds = xcalloc(env->count / sync->bucket + 2, sizeof(*sync->bounds));
 	sync->firsts = xcalloc(env->count / sync->bucket + 2, sizeof(*sync->firsts));
 	pthread_mutex_init(&sync->lock, NULL);
-	pthread_cond_init(&sync->changed, NULL);
 	pthread_mutex_init(&sync->state_lock, NULL);
 	clock_cond_init(&sync->woken);
 	sync->clock[0] = (float)env->budget.first;
@@ -195,8 +164,11 @@ static int sync_start(struct sync *sync, const struct part *strategy,
 	if (sync->strategy->follows)
 		sync->velocity = velocity_new(&own, !sync->pace);
 	sync_weigh_steps(sync, &own);
-	if (start_thread(sync, err) < 0)
-		return -1;
+	if (sync->strategy->gradients || sync->strategy->average) {
+		sync->background = background_new("communication thread", communicate, sync, err);
+		if (!sync->background)
+			return -1;
+	}
 	if (sync->strategy->serve || sync->pace)
 		net_serve(sync->net, sync_deliver, sync);
 	return 0;
@@ -204,13 +176,8 @@ static int sync_start(struct sync *sync, const struct part *strategy,
 
 static void sync_end(struct sync *sync)
 {
-	if (sync->threaded) {
-		pthread_mutex_lock(&sync->lock);
-		sync->stop = true;
-		pthread_cond_broadcast(&sync->changed);
-		pthread_mutex_unlock(&sync->lock);
-		pthread_join(sync->thread, NULL);
-	}
+	sync->stop = true;
+	background_free(sync->background);
 	if (sync->strategy->serve || sync->pace)
 		net_serve(sync->net, NULL, NULL);
 	if (sync->strategy->fini)
@@ -219,7 +186,6 @@ static void sync_end(struct sync *sync)
 	pace_free(sync->pace);
 	pthread_cond_destroy(&sync->woken);
 	pthread_mutex_destroy(&sync->state_lock);
-	pthread_cond_destroy(&sync->changed);
 	pthread_mutex_destroy(&sync->lock);
 	free(sync->mean);
 	free(sync->before);
@@ -290,8 +256,7 @@ static bool calls_average(const struct sync *sync, size_t step)
 
 void sync_step(struct sync *sync, size_t step, const float *weight, float *grad)
 {
-	pthread_mutex_lock(&sync->lock);
-	assert(is_done(sync));
+	assert(!sync->weight && sync->exchanged == sync->batches);
 	sync->weight = calls_average(sync, step) ? weight : NULL;
 	sync->grad = grad;
 	sync->step = step;
@@ -301,8 +266,7 @@ void sync_step(struct sync *sync, size_t step, const float *weight, float *grad)
 	sync->times =
 		(struct sync_times){ .exposed_s = sync->waited_s, .waited_s = sync->waited_s };
 	if (sync->weight)
-		pthread_cond_broadcast(&sync->changed);
-	pthread_mutex_unlock(&sync->lock);
+		sync->jobs = background_add(sync->background);
 	if (sync->before)
 		memcpy(sync->before, weight, sync->count * sizeof(*weight));
 	velocity_begin(sync->velocity, sync->pace ? sync_progress(sync) : step, weight);
@@ -351,14 +315,12 @@ void sync_loss_scale(struct sync *sync, double scale)
 		sync->batch = sync->count;
 }
 
-/* Caller holds the lock. Ends a bucket at `offset`, and its batch if that is large enough. */
+/* Ends a bucket at `offset`, and its batch if that is large enough. */
 static void end_bucket(struct sync *sync, size_t offset)
 {
 	sync->bounds[++sync->cut] = offset;
-	if (offset > 0 && sync->bounds[sync->firsts[sync->batches]] - offset < sync->batch)
-		return;
-	sync->firsts[++sync->batches] = sync->cut;
-	pthread_cond_broadcast(&sync->changed);
+	if (offset == 0 || sync->bounds[sync->firsts[sync->batches]] - offset >= sync->batch)
+		end_batch(sync);
 }
 
 void sync_ready(struct sync *sync, size_t offset, size_t count)
@@ -369,26 +331,21 @@ void sync_ready(struct sync *sync, size_t offset, size_t count)
 		cpu_scale(sync->grad + offset, sync->scale, count);
 	if (!sync->strategy->gradients)
 		return;
-	pthread_mutex_lock(&sync->lock);
 	if (offset < sync->bounds[sync->cut] &&
 	    (offset == 0 || sync->bounds[sync->cut] - offset >= sync->bucket))
 		end_bucket(sync, offset);
-	pthread_mutex_unlock(&sync->lock);
 }
 
 void sync_seek(struct sync *sync, size_t offset)
 {
-	pthread_mutex_lock(&sync->lock);
 	if (sync->final < sync->bounds[sync->cut])
 		sync->bounds[++sync->cut] = sync->final;
-	if (sync->firsts[sync->batches] < sync->cut)
-		sync->firsts[++sync->batches] = sync->cut;
-	pthread_cond_broadcast(&sync->changed);
-	while (!is_done(sync))
-		pthread_cond_wait(&sync->changed, &sync->lock);
+	if (sync->strategy->gradients && sync->firsts[sync->batches] < sync->cut)
+		end_batch(sync);
+	if (sync->background)
+		background_wait(sync->background, sync->jobs, IGNORE_ERROR);
 	sync->bounds[0] = sync->final = offset;
 	sync->cut = sync->batches = sync->exchanged = 0;
-	pthread_mutex_unlock(&sync->lock);
 }
 
 bool sync_leaves_weights(const struct sync *sync)
@@ -510,11 +467,9 @@ int sync_gradients(struct sync *sync, struct error *err)
 	double begin = clock_now();
 
 	assert(sync->final == 0);
-	pthread_mutex_lock(&sync->lock);
-	while (!is_done(sync))
-		pthread_cond_wait(&sync->changed, &sync->lock);
+	if (sync->background)
+		background_wait(sync->background, sync->jobs, IGNORE_ERROR);
 	sync->times.exposed_s += clock_now() - begin;
-	pthread_mutex_unlock(&sync->lock);
 	return sync_check(sync, err);
 }
 

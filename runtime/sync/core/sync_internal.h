@@ -23,10 +23,10 @@ struct sync {
 	struct sync_env env;	   /* for parts that are known only after sync_new */
 	float *before;		   /* [count] the step's weights; NULL: the update is not scaled */
 	struct velocity *velocity; /* NULL: momentum is left to the optimizer */
-	pthread_t thread;
-	bool threaded;
-	size_t replace_at;	/* see sync_expect_replace; 0: never */
-	bool offloads, encodes; /* see sync_allow_offload */
+	struct background *background; /* the communication thread; NULL: no hook needs it */
+	_Atomic bool stop;	       /* it skips its remaining jobs */
+	size_t replace_at;	       /* see sync_expect_replace; 0: never */
+	bool offloads, encodes;	       /* see sync_allow_offload */
 
 	struct pace *pace;	    /* NULL unless ranks are asynchronous */
 	pthread_mutex_t state_lock; /* see sync_lock; taken before `lock` */
@@ -42,8 +42,8 @@ struct sync {
 	 * return 1. */
 	float clock[2];
 
-	pthread_mutex_t lock; /* guards all below */
-	pthread_cond_t changed;
+	/* A job is the average or a batch. Its inputs do not change while it is queued. */
+	size_t jobs;
 	const float *weight; /* waiting to be averaged; NULL: none */
 	float *grad;
 	size_t step;
@@ -52,9 +52,11 @@ struct sync {
 	size_t *firsts;		   /* batch k has the buckets firsts[k] .. firsts[k + 1] - 1 */
 	size_t cut;		   /* number of buckets */
 	size_t batches, exchanged; /* numbers of batches */
-	bool stop, failed;
-	struct error problem; /* the first error, if failed */
-	struct sync_times times;
+
+	pthread_mutex_t lock; /* guards all below */
+	bool failed;
+	struct error problem;	 /* the first error, if failed */
+	struct sync_times times; /* needs the lock only while jobs are queued */
 };
 
 /* Fails with the first error that was recorded. */

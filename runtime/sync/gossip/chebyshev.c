@@ -2,7 +2,6 @@
 #include "runtime/sync/gossip/chebyshev.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
@@ -66,8 +65,9 @@ static void find_spectrum(struct chebyshev *gossip, const struct graph *graph)
 
 struct chebyshev chebyshev_new(const struct graph *graph, size_t rounds, const struct sync_env *env)
 {
-	struct chebyshev gossip = { .mixing = mixing_metropolis(graph, env->world->index),
-				    .work = xaligned(3 * env->count * sizeof(float)) };
+	struct chebyshev gossip = { .mixing = mixing_metropolis(graph, env),
+				    .work = sync_own(env,
+						     xaligned(3 * env->count * sizeof(float))) };
 	double root, decay;
 
 	find_spectrum(&gossip, graph);
@@ -106,10 +106,4 @@ int chebyshev_apply(struct chebyshev *gossip, const struct sync_env *env, size_t
 	}
 	cpu_axpy(x, -1, now, count);
 	return 0;
-}
-
-void chebyshev_release(struct chebyshev *gossip)
-{
-	mixing_release(&gossip->mixing);
-	free(gossip->work);
 }

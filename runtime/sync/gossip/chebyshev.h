@@ -19,7 +19,7 @@ struct error;
 struct graph;
 struct sync_env;
 
-/* A zeroed struct may be released. */
+/* The strategy owns the arrays, as with sync_own. */
 struct chebyshev {
 	struct mixing mixing;
 	double low, high;
@@ -34,6 +34,5 @@ struct chebyshev chebyshev_new(const struct graph *graph, size_t rounds,
 /* Replaces x[env->count] with this rank's row of G X. Waits only for the neighbours. */
 int chebyshev_apply(struct chebyshev *gossip, const struct sync_env *env, size_t step, float *x,
 		    struct error *err);
-void chebyshev_release(struct chebyshev *gossip);
 
 #endif

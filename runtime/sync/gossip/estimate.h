@@ -15,8 +15,37 @@
 #define DSTRAIN_RUNTIME_SYNC_GOSSIP_ESTIMATE_H
 
 #include "runtime/sync/core/strategy.h"
-#include "runtime/sync/gossip/gamma.h"
 #include "runtime/sync/gossip/mixing.h"
+
+/*
+ * The consensus step size of compressed gossip. It is lower if compression is lossier or the
+ * ranks diverge, and is always equal on all ranks. The first lossy messages determine the
+ * initial value. A rank that later finds it too large sets a flag, which reaches all n ranks by
+ * gossip within n steps.
+ */
+struct gamma {
+	size_t window; /* steps between changes; 0: the value is fixed */
+	/* Stored in checkpoints as an array of floats. */
+	struct gamma_state {
+		float value;
+		float begun;   /* 1: lossy messages have been sent */
+		float flagged; /* 1: a rank found the value too large in the previous window */
+		/* Squared weight change from mixing and from the optimizer in this window, and
+		 * from mixing in the previous window. */
+		float mixed, stepped, before;
+	} state;
+};
+
+/* Option row for a strategy whose struct params has a double as `field`. */
+/* clang-format off */
+#define GAMMA_OPTION(params, field) \
+	{ "gamma", OPT_REAL, offsetof(struct params, field), "0", \
+	  "consensus step size; 0: adapt it during training", .min = 0, .max = 1 }
+/* clang-format on */
+
+/* Call after a step in which state.flagged was exchanged and replaced with the neighbours'
+ * weighted sum. Takes the squared weight change from mixing and from the optimizer. */
+void gamma_step(struct gamma *gamma, size_t step, double mixed, double stepped);
 
 struct gossip_estimate {
 	struct sync_env env;
@@ -30,12 +59,11 @@ struct gossip_estimate {
 
 extern const struct sync_array estimate_arrays[];
 
-/* Takes ownership of `mixing`. gamma: a fixed value; 0: adaptive. */
+/* gamma: a fixed value; 0: adaptive. */
 void estimate_init(struct gossip_estimate *estimate, const struct sync_env *env,
 		   struct mixing mixing, double gamma);
-/* These are for a state that begins with a struct gossip_estimate. */
+/* Reports for a state that begins with a struct gossip_estimate. */
 void estimate_report(void *state, struct drift *out);
-void estimate_fini(void *state);
 /* Exchanges corrections, blocking until all neighbours have sent theirs. Unless `mass` is NULL,
  * sends *mass too and replaces it with the weighted sum. `first`: no estimate exists yet. */
 int estimate_exchange(struct gossip_estimate *estimate, size_t step, const float *x, bool first,

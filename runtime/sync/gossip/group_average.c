@@ -2,12 +2,12 @@
 #include "runtime/sync/gossip/group_average.h"
 
 #include <assert.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "runtime/device/cpu.h"
 #include "runtime/sync/core/norms.h"
@@ -48,7 +48,6 @@ struct group_average {
 	int partners;
 	float *move; /* [count] scratch */
 	double consensus, staleness;
-	struct buf message;
 };
 
 static void malformed(struct group_average *average, int peer)
@@ -56,21 +55,14 @@ static void malformed(struct group_average *average, int peer)
 	sync_reject(average->env.sync, average->env.world->ranks[peer], "averaging weights");
 }
 
-/* Sends average->message. */
-static void average_send(struct group_average *average, int index, uint64_t number, int kind)
+static void average_send(struct group_average *average, int index, uint64_t number, int kind,
+			 const struct buf *message)
 {
 	struct error err;
 
 	if (sync_send(average->env.sync, average->env.world->ranks[index],
-		      number * KINDS + (uint64_t)kind, average->message.data,
-		      average->message.length, &err) < 0)
+		      number * KINDS + (uint64_t)kind, message->data, message->length, &err) < 0)
 		sync_fail(average->env.sync, &err);
-}
-
-static struct buf *average_begin_message(struct group_average *average)
-{
-	buf_consume(&average->message, average->message.length);
-	return &average->message;
 }
 
 static void send_weights(struct group_average *average, int index)
@@ -113,16 +105,16 @@ static void join_average(struct group_average *average, uint64_t number, const i
 static void start_average(struct group_average *average, const int *members, int count)
 {
 	uint64_t number = ++average->latest;
-	struct buf *message = average_begin_message(average);
+	SCOPED_BUF struct buf start = { 0 }, token = { 0 };
 	bool self = false;
 
 	for (int i = 0; i < count; i++)
-		wire_put_u32(message, (uint32_t)members[i]);
+		wire_put_u32(&start, (uint32_t)members[i]);
 	for (int i = 0; i < count; i++) {
 		if (members[i] == average->self)
 			self = true;
 		else
-			average_send(average, members[i], number, START);
+			average_send(average, members[i], number, START, &start);
 	}
 	average->holder = members[count - 1];
 	if (self)
@@ -130,8 +122,8 @@ static void start_average(struct group_average *average, const int *members, int
 	if (average->holder == average->self)
 		return;
 	average->holding = false;
-	average->rule->put(average->search, average_begin_message(average));
-	average_send(average, average->holder, number, TOKEN);
+	average->rule->put(average->search, &token);
+	average_send(average, average->holder, number, TOKEN, &token);
 }
 
 /* Handles READY from rank `index`, routed here because of group `number`. */
@@ -147,8 +139,10 @@ static void take_ready(struct group_average *average, int index, uint64_t number
 	} else if (average->holder == average->self || number > average->latest) {
 		average->kept[average->kept_count++] = index;
 	} else {
-		wire_put_u32(average_begin_message(average), (uint32_t)index);
-		average_send(average, average->holder, average->latest, READY);
+		SCOPED_BUF struct buf ready = { 0 };
+
+		wire_put_u32(&ready, (uint32_t)index);
+		average_send(average, average->holder, average->latest, READY, &ready);
 	}
 }
 
@@ -354,7 +348,7 @@ void group_average_report(void *state, struct drift *drift)
 struct group_average *group_average_new(const struct sync_env *env, const struct group_rule *rule,
 					void *search, int partners)
 {
-	struct group_average *average = xcalloc(1, sizeof(*average));
+	struct group_average *average = sync_own(env, xcalloc(1, sizeof(*average)));
 	size_t world = (size_t)env->world->count;
 
 	average->env = *env;
@@ -362,31 +356,16 @@ struct group_average *group_average_new(const struct sync_env *env, const struct
 	average->search = search;
 	average->self = env->world->index;
 	average->world = env->world->count;
-	average->kept = xcalloc(world, sizeof(*average->kept));
-	average->members = xcalloc(world, sizeof(*average->members));
-	average->part = xcalloc(world, sizeof(*average->part));
-	average->move = xaligned(env->count * sizeof(*average->move));
+	average->kept = sync_own(env, xcalloc(world, sizeof(*average->kept)));
+	average->members = sync_own(env, xcalloc(world, sizeof(*average->members)));
+	average->part = sync_own(env, xcalloc(world, sizeof(*average->part)));
+	average->move = sync_own(env, xaligned(env->count * sizeof(*average->move)));
 	average->partners = partners;
-	average->parcels = xcalloc((size_t)partners + 1, sizeof(*average->parcels));
+	average->parcels = sync_own(env, xcalloc((size_t)partners + 1, sizeof(*average->parcels)));
 	for (int i = 0; i < partners; i++) {
-		average->parcels[i].x = xaligned(env->count * sizeof(float));
+		average->parcels[i].x = sync_own(env, xaligned(env->count * sizeof(float)));
 		average->parcels[i].from = -1;
 	}
 	reset(average);
 	return average;
-}
-
-void group_average_free(struct group_average *average)
-{
-	if (!average)
-		return;
-	for (int i = 0; i < average->partners; i++)
-		free(average->parcels[i].x);
-	buf_release(&average->message);
-	free(average->kept);
-	free(average->members);
-	free(average->part);
-	free(average->move);
-	free(average->parcels);
-	free(average);
 }

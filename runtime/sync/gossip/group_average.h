@@ -48,10 +48,10 @@ struct group_rule {
 	void (*parts)(const void *search, const int *members, int count, int of, double *part);
 };
 
-/* Borrows all arguments. No rank mixes with more than `partners` others at once. */
+/* Borrows all arguments. No rank mixes with more than `partners` others at once. The strategy
+ * owns the result, as with sync_own. */
 struct group_average *group_average_new(const struct sync_env *env, const struct group_rule *rule,
 					void *search, int partners);
-void group_average_free(struct group_average *average); /* may be NULL */
 
 /* Callbacks for strategies whose state begins with a pointer to their group_average. */
 extern const struct sync_async group_average_async;

@@ -3,7 +3,6 @@
 
 #include <stdbool.h>
 #include <stdint.h>
-#include <stdlib.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
@@ -168,24 +167,16 @@ const struct group_rule prague_rule = { .ready = prague_groups_ready,
 					.get = prague_groups_get,
 					.parts = parts };
 
-struct prague_groups *prague_groups_new(int world, size_t group, size_t lag, uint64_t seed)
+struct prague_groups *prague_groups_new(const struct sync_env *env, size_t group, size_t lag)
 {
-	struct prague_groups *groups = xcalloc(1, sizeof(*groups));
+	struct prague_groups *groups = sync_own(env, xcalloc(1, sizeof(*groups)));
+	int world = env->world->count;
 
-	*groups =
-		(struct prague_groups){ .group = group, .lag = lag, .world = world, .seed = seed };
-	groups->seats = xcalloc((size_t)world, sizeof(*groups->seats));
-	groups->members = xcalloc((size_t)world, sizeof(*groups->members));
-	groups->order = xcalloc((size_t)world, sizeof(*groups->order));
+	*groups = (struct prague_groups){
+		.group = group, .lag = lag, .world = world, .seed = env->seed
+	};
+	groups->seats = sync_own(env, xcalloc((size_t)world, sizeof(*groups->seats)));
+	groups->members = sync_own(env, xcalloc((size_t)world, sizeof(*groups->members)));
+	groups->order = sync_own(env, xcalloc((size_t)world, sizeof(*groups->order)));
 	return groups;
-}
-
-void prague_groups_free(struct prague_groups *groups)
-{
-	if (!groups)
-		return;
-	free(groups->seats);
-	free(groups->members);
-	free(groups->order);
-	free(groups);
 }

@@ -137,20 +137,21 @@ static int of_links(struct graph *graph, const struct topology_params *params,
 int topology_undirected(struct graph *graph, const struct topology_params *params,
 			const struct sync_env *env, struct error *err)
 {
+	static struct graph (*const regular[])(int count) = { [RING] = graph_ring,
+							      [TORUS] = graph_torus,
+							      [EXPONENTIAL] = graph_exponential,
+							      [COMPLETE] = graph_complete };
 	int count = env->world->count;
 
-	switch (params->kind) {
-	case RING: *graph = graph_ring(count); return 0;
-	case TORUS: *graph = graph_torus(count); return 0;
-	case EXPONENTIAL: *graph = graph_exponential(count); return 0;
-	case COMPLETE: *graph = graph_complete(count); return 0;
-	case LINKS: return of_links(graph, params, env, err);
-	case ERDOS_RENYI:
-		if (graph_erdos_renyi(graph, count, params->probability, env->seed, err) < 0)
-			return error_prefix(err, "sync.graph_probability");
-		return 0;
-	default: *graph = of_overlay(params, env, false); return 0;
-	}
+	if (params->kind == LINKS)
+		return of_links(graph, params, env, err);
+	if (params->kind >= OVERLAYS)
+		*graph = of_overlay(params, env, false);
+	else if (params->kind != ERDOS_RENYI)
+		*graph = regular[params->kind](count);
+	else if (graph_erdos_renyi(graph, count, params->probability, env->seed, err) < 0)
+		return error_prefix(err, "sync.graph_probability");
+	return 0;
 }
 
 struct graph topology_directed(const struct topology_params *params, const struct sync_env *env,
@@ -213,32 +214,24 @@ void topology_directed_pattern(const void *params, const struct sync_env *env, s
 	add_neighbours(&graph, env->world, out);
 }
 
-static int most_ends(struct graph *graph)
-{
-	int most = graph_max_degree(graph);
-
-	graph_release(graph);
-	return most;
-}
-
 int topology_most_neighbours(const struct topology_params *params, size_t ranks)
 {
 	struct sync_env env = { .world = &(struct group){ .count = (int)ranks } };
-	struct graph graph;
+	SCOPED(graph_release) struct graph graph = { 0 };
 
 	if (topology_undirected_wants_links(params) ||
 	    topology_undirected(&graph, params, &env, IGNORE_ERROR) < 0)
 		return (int)numbers_min(params->degree, ranks - 1);
-	return most_ends(&graph);
+	return graph_max_degree(&graph);
 }
 
 int topology_most_pushed(const struct topology_params *params, size_t ranks)
 {
 	struct sync_env env = { .world = &(struct group){ .count = (int)ranks } };
-	struct graph graph;
+	SCOPED(graph_release) struct graph graph = { 0 };
 
 	if (topology_directed_wants_links(params))
 		return (int)numbers_min(2, ranks - 1);
 	graph = topology_directed(params, &env, 0);
-	return most_ends(&graph);
+	return graph_max_degree(&graph);
 }

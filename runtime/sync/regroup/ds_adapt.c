@@ -65,22 +65,21 @@ static size_t window_size(const struct ds_adapt *adapt)
 struct ds_adapt *ds_adapt_new(const struct sync_env *env, const struct ds_adapt_params *params)
 {
 	int period = env->plan->exact_after > CONSENSUS ? env->plan->exact_after : CONSENSUS;
-	struct ds_watch_env watch = { .links = env->links,
-				      .host_of = env->host_of,
-				      .world = env->world->count,
-				      .bytes = params->bytes,
-				      .compute_s = env->plan->compute_s,
-				      .overlap = params->overlap,
-				      .consensus_period = period,
-				      .most_phases = DS_PHASES,
-				      .seed = env->seed };
+	struct plan_env watch = { .links = env->links,
+				  .host_of = env->host_of,
+				  .world = env->world->count,
+				  .bytes = params->bytes,
+				  .compute_s = env->plan->compute_s,
+				  .ds_overlap = params->overlap,
+				  .consensus_period = period,
+				  .seed = env->seed };
 	struct ds_adapt *adapt = xcalloc(1, sizeof(*adapt));
 
 	adapt->env = env;
 	adapt->params = *params;
 	adapt->lead = LEAD;
 	adapt->agree = ds_agree_new(env->net, env->world);
-	adapt->watch = ds_watch_new(&watch);
+	adapt->watch = ds_watch_new(&watch, DS_PHASES);
 	adapt->own = xcalloc(params->every, sizeof(*adapt->own));
 	adapt->record_size = ds_agree_record_size(adapt->agree) + env->links->segment_count;
 	adapt->record = xcalloc(adapt->record_size, sizeof(*adapt->record));

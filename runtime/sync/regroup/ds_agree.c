@@ -81,25 +81,29 @@ static void ds_agree_encode(const struct schedule *schedule, float *codes)
 	}
 }
 
-static struct partition decode_phase(const uint32_t *codes, int world)
+/* Invalid codes become a rank that does not exist. */
+static struct partition decode_phase(const float *codes, int world)
 {
 	struct partition partition = { .ranks = xcalloc((size_t)world, sizeof(int)),
 				       .sizes = xcalloc((size_t)world, sizeof(int)) };
 
 	for (int i = 0; i < world; i++) {
-		partition.groups += i == 0 || codes[i] % 2;
+		int code = codes[i] >= 0 && codes[i] < 2 * (float)world ? (int)codes[i] : 2 * world;
+
+		partition.groups += i == 0 || code % 2;
 		partition.sizes[partition.groups - 1]++;
-		partition.ranks[i] = (int)(codes[i] / 2);
+		partition.ranks[i] = code / 2;
 	}
 	return partition;
 }
 
-static int ds_agree_decode(struct schedule *out, int world, uint32_t phases, const uint32_t *codes,
+static int ds_agree_decode(struct schedule *out, int world, float count, const float *codes,
 			   struct error *err)
 {
+	uint32_t phases = count > 0 && count <= DS_PHASES ? (uint32_t)count : 0;
 	struct schedule schedule = { .world = world, .phases = (int)phases };
 
-	if (phases == 0 || phases > DS_PHASES)
+	if (phases == 0)
 		return error_peer(err,
 				  "received an invalid schedule of rank groups with %u phases "
 				  "(protocol error)",
@@ -189,30 +193,30 @@ static void send_decision(struct ds_agree *agree, int peer, uint64_t tag, uint32
 
 static void receive_proposal(struct ds_agree *agree, int peer, struct wire *wire)
 {
-	uint32_t number = wire_get_u32(wire), phases, *codes;
+	uint32_t number = wire_get_u32(wire), phases;
+	SCOPED_FREE float *codes = NULL;
 	uint64_t from = wire_get_u64(wire);
 	size_t world = (size_t)agree->world->count, count;
 	struct schedule schedule;
 	bool in_time;
 
 	phases = wire_get_u32(wire);
-	count = wire->left / sizeof(*codes);
+	count = wire->left / sizeof(uint32_t);
 	if (wire->failed || phases > DS_PHASES || count != phases * world)
 		return;
 	codes = xcalloc(count, sizeof(*codes));
 	for (size_t i = 0; i < count; i++)
-		codes[i] = wire_get_u32(wire);
-	if (ds_agree_decode(&schedule, (int)world, phases, codes, IGNORE_ERROR) == 0) {
-		pthread_mutex_lock(&agree->lock);
-		in_time = from >= agree->next && agree->stage != AGREED;
-		agree->number = in_time ? number : agree->number;
-		if (in_time)
-			set_proposal(agree, &schedule, from);
-		pthread_mutex_unlock(&agree->lock);
-		schedule_release(&schedule);
-		send_decision(agree, peer, VOTE, number, in_time);
-	}
-	free(codes);
+		codes[i] = (float)wire_get_u32(wire);
+	if (ds_agree_decode(&schedule, (int)world, (float)phases, codes, IGNORE_ERROR) < 0)
+		return;
+	pthread_mutex_lock(&agree->lock);
+	in_time = from >= agree->next && agree->stage != AGREED;
+	agree->number = in_time ? number : agree->number;
+	if (in_time)
+		set_proposal(agree, &schedule, from);
+	pthread_mutex_unlock(&agree->lock);
+	schedule_release(&schedule);
+	send_decision(agree, peer, VOTE, number, in_time);
 }
 
 static void receive_vote(struct ds_agree *agree, uint32_t number, bool in_time)
@@ -331,20 +335,6 @@ void ds_agree_save(struct ds_agree *agree, const struct schedule *in_force, floa
 	pthread_mutex_unlock(&agree->lock);
 }
 
-/* Decodes numbers of a file: invalid codes become a rank that does not exist. */
-static int ds_agree_get(struct schedule *out, int world, float phases, const float *numbers,
-			struct error *err)
-{
-	size_t count = (size_t)DS_PHASES * (size_t)world;
-	SCOPED_FREE uint32_t *codes = xcalloc(count, sizeof(*codes));
-
-	for (size_t i = 0; i < count; i++)
-		codes[i] = numbers[i] >= 0 && numbers[i] < 2 * (float)world ? (uint32_t)numbers[i]
-									    : 2 * (uint32_t)world;
-	return ds_agree_decode(out, world, phases > 0 && phases <= DS_PHASES ? (uint32_t)phases : 0,
-			       codes, err);
-}
-
 static uint64_t whole(float number)
 {
 	return number >= 0 && number < 0x1p24f ? (uint64_t)number : 0;
@@ -360,7 +350,7 @@ int ds_agree_restore(struct ds_agree *agree, const float *record, struct schedul
 
 	*replaced = record[PHASES_NOW] != 0;
 	if (*replaced) {
-		if (ds_agree_get(&read, world, record[PHASES_NOW], record + HEAD, err) < 0)
+		if (ds_agree_decode(&read, world, record[PHASES_NOW], record + HEAD, err) < 0)
 			return error_prefix(
 				err,
 				"cannot restore ds_sync's current rank groups from the checkpoint");
@@ -369,7 +359,7 @@ int ds_agree_restore(struct ds_agree *agree, const float *record, struct schedul
 	}
 	if (record[PHASES_LATER] == 0)
 		return 0;
-	if (ds_agree_get(&read, world, record[PHASES_LATER], record + HEAD + capacity, err) < 0)
+	if (ds_agree_decode(&read, world, record[PHASES_LATER], record + HEAD + capacity, err) < 0)
 		return error_prefix(err, "cannot restore ds_sync's pending change of rank groups "
 					 "from the checkpoint");
 	from = whole(record[STEP_HIGH]) * STEP_UNIT + whole(record[STEP_LOW]);

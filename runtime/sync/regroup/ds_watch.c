@@ -49,7 +49,8 @@ struct sight {
 };
 
 struct ds_watch {
-	struct ds_watch_env env;
+	struct plan_env env;
+	int most_phases;
 	struct cost_env cost; /* cost model of the links as measured */
 	size_t segments;
 	struct opinion *opinions; /* [segments] */
@@ -58,11 +59,12 @@ struct ds_watch {
 	int changes;		  /* changes of the groups so far */
 };
 
-struct ds_watch *ds_watch_new(const struct ds_watch_env *env)
+struct ds_watch *ds_watch_new(const struct plan_env *env, int most_phases)
 {
 	struct ds_watch *watch = xcalloc(1, sizeof(*watch));
 
 	watch->env = *env;
+	watch->most_phases = most_phases;
 	watch->cost = (struct cost_env){ .links = env->links,
 					 .net = flow_net_new(env->links),
 					 .host_of = env->host_of,
@@ -302,17 +304,8 @@ static bool plan_again(struct ds_watch *watch, const struct schedule *schedule,
 		       struct schedule *better, struct buf *reason)
 {
 	SCOPED(links_release) struct links now = { 0 };
-	struct plan_env env = { .links = &now,
-				.host_of = watch->env.host_of,
-				.world = watch->env.world,
-				.bytes = watch->env.bytes,
-				.compute_s = watch->env.compute_s,
-				.ds_overlap = watch->env.overlap,
-				.consensus_period = watch->env.consensus_period,
-				.seed = watch->env.seed };
-	struct cost_env cost = {
-		.links = &now, .host_of = env.host_of, .world = env.world, .bytes = env.bytes
-	};
+	struct plan_env env = watch->env;
+	struct cost_env cost = watch->cost;
 	SCOPED(plan_list_release) struct plan_list list = { 0 };
 	const struct plan *plan = NULL;
 	double before, after = INFINITY;
@@ -320,10 +313,11 @@ static bool plan_again(struct ds_watch *watch, const struct schedule *schedule,
 	links_copy(&now, watch->env.links);
 	for (size_t i = 0; i < watch->segments; i++)
 		now.segments[i].bytes_per_s *= (double)watch->parts[i];
+	env.links = cost.links = &now;
 	cost.net = flow_net_new(&now);
 	before = mean_seconds(&cost, schedule);
 	if (plan_build(&list, &env, IGNORE_ERROR) == 0 &&
-	    (plan = ds_watch_choose(&list, watch->env.most_phases)))
+	    (plan = ds_watch_choose(&list, watch->most_phases)))
 		after = mean_seconds(&cost, &plan->schedule);
 	if (after < WORTH * before) {
 		schedule_copy(better, &plan->schedule);

@@ -9,23 +9,12 @@
 
 struct buf;
 struct ds_watch;
-struct links;
+struct plan_env;
 struct schedule;
 
-/* All pointers are borrowed. */
-struct ds_watch_env {
-	const struct links *links; /* as measured */
-	const int *host_of;	   /* [world] */
-	int world;
-	double bytes;	      /* bytes per average */
-	double compute_s;     /* compute time per step; NAN: unknown */
-	bool overlap;	      /* averages overlap with computation */
-	int consensus_period; /* maximum steps of a schedule */
-	int most_phases;      /* maximum phases of a schedule */
-	uint64_t seed;
-};
-
-struct ds_watch *ds_watch_new(const struct ds_watch_env *env);
+/* Borrows the pointers of `env`, which has the links as measured and the bytes of one average.
+ * Proposes schedules of at most `most_phases` phases. */
+struct ds_watch *ds_watch_new(const struct plan_env *env, int most_phases);
 void ds_watch_free(struct ds_watch *watch); /* may be NULL */
 
 /* Returns each segment's current fraction of its measured rate, [segments], for checkpoints. */

@@ -1,8 +1,6 @@
 /* Islands of ranks that sum their gradients exactly. */
 #include "runtime/sync/rounds/islands.h"
 
-#include <stdlib.h>
-
 #include "lib/base/memory.h"
 #include "lib/plan/plan.h"
 #include "lib/system/log.h"
@@ -46,15 +44,16 @@ struct islands islands_new(enum islands_kind kind, const struct sync_env *env)
 	struct islands islands = { .partition = find_islands(kind, env), .leaders = *world };
 	const int *at = islands.partition.ranks;
 	struct group *own = &islands.own, *leaders = &islands.leaders;
+	int *first;
 
 	own->id = BROADCASTS;
 	own->index = partition_group(&islands.partition, world->ranks[world->index], &own->ranks,
 				     &own->count);
-	islands.first = xcalloc((size_t)islands.partition.groups, sizeof(*islands.first));
+	first = sync_own(env, xcalloc((size_t)islands.partition.groups, sizeof(*first)));
 	PARTITION_GROUPS (&islands.partition, g, at)
-		islands.first[g] = *at;
+		first[g] = *at;
 	if (islands.partition.groups < world->count) {
-		*leaders = (struct group){ .ranks = islands.first,
+		*leaders = (struct group){ .ranks = first,
 					   .count = islands.partition.groups,
 					   .cost = world->cost };
 		leaders->index = group_index(leaders, own->ranks[0]);
@@ -95,11 +94,4 @@ int islands_broadcast(const struct islands *islands, const struct sync_env *env,
 	if (islands->own.count == 1 || count == 0)
 		return 0;
 	return coll_broadcast(env->net, &islands->own, 0, x, count * sizeof(*x), err);
-}
-
-void islands_release(struct islands *islands)
-{
-	partition_release(&islands->partition);
-	free(islands->first);
-	*islands = (struct islands){ 0 };
 }

@@ -12,10 +12,9 @@ extern const char *const islands_names[]; /* NULL-terminated, for option tables 
 
 /* With ISLANDS_NONE, every rank is an island. A zeroed struct is valid. */
 struct islands {
-	struct partition partition;
-	int *first;	      /* [partition.groups] the leaders */
-	struct group own;     /* this rank's island, for the background thread */
-	struct group leaders; /* for the background thread; valid if own.index is 0 */
+	struct partition partition; /* the caller releases it */
+	struct group own;	    /* this rank's island, for the background thread */
+	struct group leaders;	    /* for the background thread; valid if own.index is 0 */
 };
 
 /* Returns the groups of the plan if they are the islands, otherwise NULL. */
@@ -30,6 +29,5 @@ int islands_average(const struct islands *islands, const struct sync_env *env,
 /* Sends x[count] from the leader to the rest of its island. */
 int islands_broadcast(const struct islands *islands, const struct sync_env *env, float *x,
 		      size_t count, struct error *err);
-void islands_release(struct islands *islands);
 
 #endif

@@ -12,4 +12,9 @@ int service_init(struct round *round, const struct round_params *params, const s
 void service_specialise(const void *params, struct sync_strategy *copy);
 void service_fini(void *state);
 
+/* Members of the strategies that call service_init. */
+#define SERVICE_STRATEGY                                                                     \
+	.own_samples = true, .weighs = true, .memory = round_memory, .report = round_report, \
+	.fini = service_fini
+
 #endif

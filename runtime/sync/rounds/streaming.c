@@ -403,7 +403,7 @@ static void streaming_fini(void *state)
 	background_free(stream->background);
 	if (stream->background)
 		exchange_set_background(stream->env.exchange, false);
-	islands_release(&stream->islands);
+	partition_release(&stream->islands.partition);
 }
 
 static int check_delay(size_t delay, size_t period, struct error *err)
@@ -459,7 +459,8 @@ int streaming_init(void *state, const struct streaming_params *params,
 	if (stream->warmup == 0)
 		sync_allow_offload(env, !sums_gradients(params) &&
 						(rule->keeps_error || rule->feedback == 1));
-	stream->background = background_new(average_fragment, stream, err);
+	stream->background =
+		background_new("thread for background averages", average_fragment, stream, err);
 	if (!stream->background)
 		return -1;
 	exchange_set_background(env->exchange, true);

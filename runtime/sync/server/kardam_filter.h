@@ -28,9 +28,9 @@ struct kardam_filter;
 
 struct kardam_params {
 	size_t workers, f;
-	size_t window;	 /* coefficients kept per worker */
-	uint64_t warmup; /* initial updates that skip the growth test */
-	bool hatch;	 /* accept an update after `workers` consecutive rejections */
+	size_t window; /* coefficients kept per worker */
+	size_t warmup; /* initial updates that skip the growth test */
+	bool hatch;    /* accept an update after `workers` consecutive rejections */
 };
 
 struct kardam_update {

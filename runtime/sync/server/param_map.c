@@ -2,7 +2,6 @@
 #include "runtime/sync/server/param_map.h"
 
 #include <math.h>
-#include <stdlib.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -56,28 +55,23 @@ static int param_map_choose(double *parts, const struct opt_counts *ranks, size_
 	return 0;
 }
 
-int param_map_make(struct param_map *out, const struct opt_counts *ranks,
-		   const struct sync_env *env, struct error *err)
+size_t *param_map_bounds(const struct opt_counts *ranks, const struct sync_env *env,
+			 struct error *err)
 {
 	size_t n = (size_t)env->world->count;
 	SCOPED_FREE double *parts = xcalloc(n, sizeof(*parts));
 	double sum = 0, so_far = 0;
+	size_t *bounds;
 
 	if (param_map_choose(parts, ranks, n, err) < 0)
-		return -1;
+		return NULL;
 	param_map_weigh(env, parts);
 	for (size_t r = 0; r < n; r++)
 		sum += parts[r];
-	out->bounds = xcalloc(n + 1, sizeof(*out->bounds));
+	bounds = xcalloc(n + 1, sizeof(*bounds));
 	for (size_t r = 0; r < n; r++) {
 		so_far += parts[r];
-		out->bounds[r + 1] = (size_t)llround((double)env->count * (so_far / sum));
+		bounds[r + 1] = (size_t)llround((double)env->count * (so_far / sum));
 	}
-	return 0;
-}
-
-void param_map_release(struct param_map *param_map)
-{
-	free(param_map->bounds);
-	*param_map = (struct param_map){ 0 };
+	return bounds;
 }

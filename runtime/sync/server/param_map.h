@@ -9,20 +9,11 @@
 struct error;
 struct sync_env;
 
-/* Rank r holds the parameters from bounds[r] to bounds[r + 1]. */
-struct param_map {
-	size_t *bounds; /* [ranks + 1], owned */
-};
-
 /* Assigns shards to the given ranks, or to all ranks if the list is empty. Sizes are
  * proportional to the ranks' outgoing rates, or equal if a rate is unknown. The result is the
- * same on all ranks. */
-int param_map_make(struct param_map *out, const struct opt_counts *ranks,
-		   const struct sync_env *env, struct error *err);
-static inline size_t param_map_count(const struct param_map *param_map, size_t rank)
-{
-	return param_map->bounds[rank + 1] - param_map->bounds[rank];
-}
-void param_map_release(struct param_map *param_map);
+ * same on all ranks.
+ * Rank r holds the parameters from bounds[r] to bounds[r + 1]. Caller frees. */
+size_t *param_map_bounds(const struct opt_counts *ranks, const struct sync_env *env,
+			 struct error *err);
 
 #endif

@@ -2,22 +2,10 @@
 #include "runtime/sync/server/param_shard.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "runtime/device/cpu.h"
-
-void param_shard_init(struct param_shard *shard)
-{
-	size_t bytes = shard->count * sizeof(float);
-
-	shard->values = xaligned(bytes);
-	shard->update = xaligned(bytes);
-	if (shard->rounds || shard->judge)
-		shard->held = xaligned(shard->ledger.workers * bytes);
-}
 
 static void param_shard_note(struct param_shard *shard, double staleness)
 {
@@ -127,12 +115,4 @@ void param_shard_report(const struct param_shard *shard, double *staleness, doub
 	*staleness = numbers_median(late, taken);
 	*most = taken ? late[taken - 1] : NAN;
 	*accepted = count ? (double)taken / (double)count : NAN;
-}
-
-void param_shard_release(struct param_shard *shard)
-{
-	free(shard->values);
-	free(shard->held);
-	free(shard->update);
-	*shard = (struct param_shard){ 0 };
 }

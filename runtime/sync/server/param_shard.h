@@ -41,7 +41,7 @@ struct param_shard {
 	uint64_t *waiting; /* [workers] 1 + the version from which the waiting update was computed;
 			      0: none. Borrowed; used with a judge only */
 
-	float *values; /* [count]; these three are owned */
+	float *values; /* [count]; these three are borrowed */
 	float *held;   /* [workers * count], if `rounds` or judged */
 	float *update; /* [count], the update being applied */
 
@@ -56,8 +56,6 @@ struct param_shard_update {
 	const void *floats; /* [count], unaligned */
 };
 
-/* Call after setting the members from `count` to `waiting`. */
-void param_shard_init(struct param_shard *shard);
 /* Processes an update; the ledger then lists the replies that are due. Returns false and ignores
  * the update if it is malformed. */
 bool param_shard_take(struct param_shard *shard, const struct param_shard_update *update);
@@ -65,6 +63,5 @@ bool param_shard_take(struct param_shard *shard, const struct param_shard_update
  * accepted. The results are NAN if there were no updates. */
 void param_shard_report(const struct param_shard *shard, double *staleness, double *most,
 			double *accepted);
-void param_shard_release(struct param_shard *shard);
 
 #endif

@@ -35,7 +35,7 @@ enum { OWN = sizeof(double) }; /* at the end of an update */
 struct server {
 	struct sync_env env;
 	struct server_rule rule;
-	struct param_map param_map;
+	size_t *bounds; /* see param_map_bounds */
 	size_t ranks, own;
 	uint64_t *counts; /* [count_count]; the arrays below and the shard's point into it */
 	size_t count_count;
@@ -62,14 +62,9 @@ static struct server *server_of(void *memory)
 	return *(struct server **)memory;
 }
 
-static size_t start_of(const struct server *server, size_t rank)
-{
-	return server->param_map.bounds[rank];
-}
-
 static size_t held_by(const struct server *server, size_t rank)
 {
-	return param_map_count(&server->param_map, rank);
+	return server->bounds[rank + 1] - server->bounds[rank];
 }
 
 /* Pointers of the ledger, of the shard and of this rank into `counts`. */
@@ -94,6 +89,7 @@ static void open_param_shard(struct server *server, const struct server_params *
 {
 	struct param_shard *shard = &server->shard;
 	const struct server_rule *rule = &server->rule;
+	size_t bytes = held_by(server, server->own) * sizeof(float);
 
 	shard->count = held_by(server, server->own);
 	shard->scale = (float)(params->rate / (double)server->ranks);
@@ -103,26 +99,30 @@ static void open_param_shard(struct server *server, const struct server_params *
 	shard->ledger.workers = server->ranks;
 	shard->ledger.bound = rule->bound;
 	shard->ledger.ahead = rule->overlap;
-	param_shard_init(shard);
+	shard->values = sync_own(&server->env, xaligned(bytes));
+	shard->update = sync_own(&server->env, xaligned(bytes));
+	if (rule->rounds || rule->judge)
+		shard->held = sync_own(&server->env, xaligned(server->ranks * bytes));
 }
 
-int server_init(void *memory, const struct server_params *params, const struct server_rule *rule,
-		const struct sync_env *env, struct error *err)
+int server_init(void *memory, const void *params, const struct sync_env *env, struct error *err)
 {
+	const struct server_params *given = params;
 	size_t bytes = env->count * sizeof(float);
 	struct server *server = sync_own(env, xcalloc(1, sizeof(*server)));
 
-	if (param_map_make(&server->param_map, &params->servers, env, err) < 0)
+	server->bounds = sync_own(env, param_map_bounds(&given->servers, env, err));
+	if (!server->bounds)
 		return -1;
 	*(struct server **)memory = server;
 	server->env = *env;
-	server->rule = *rule;
-	if (rule->rounds)
+	server->rule = given->rule;
+	if (given->rule.rounds)
 		server->env.velocity = NULL; /* the sum of all ranks' momentum equals that of one */
 	server->ranks = (size_t)env->world->count;
 	server->own = (size_t)net_rank(env->net);
 	lay_out_counts(server);
-	open_param_shard(server, params);
+	open_param_shard(server, given);
 	server->from = sync_own(env, xaligned(bytes));
 	server->update = sync_own(env, xaligned(bytes));
 	server->pulled = sync_own(env, xaligned(bytes));
@@ -152,7 +152,7 @@ static void take_reply(struct server *server, size_t rank, uint64_t clock, uint6
 		return;
 	server->replied[rank] = clock;
 	server->version[rank] = version;
-	memcpy(server->pulled + start_of(server, rank), floats,
+	memcpy(server->pulled + server->bounds[rank], floats,
 	       held_by(server, rank) * sizeof(float));
 }
 
@@ -191,7 +191,7 @@ static int server_push(struct server *server, size_t step, size_t holder, struct
 {
 	const struct server_witness *witness = server->rule.witness;
 	struct exchange *exchange = server->env.exchange;
-	size_t start = start_of(server, holder), count = held_by(server, holder), length;
+	size_t start = server->bounds[holder], count = held_by(server, holder), length;
 	struct exchange_update piece = { (int)holder, step, start, server->update + start, count };
 	struct param_shard_update update = {
 		.worker = server->own, .clock = *server->pushed, .own = NAN, .floats = piece.x
@@ -258,7 +258,7 @@ static bool is_ready(const struct server *server)
  * yet. */
 static void pull(struct server *server, size_t holder, float *weight)
 {
-	size_t start = start_of(server, holder), count = held_by(server, holder);
+	size_t start = server->bounds[holder], count = held_by(server, holder);
 
 	memcpy(weight + start, server->pulled + start, count * sizeof(*weight));
 	for (size_t i = start; i < start + count && server->replied[holder] < *server->pushed; i++)
@@ -329,7 +329,7 @@ static int server_gather(struct server *server, float *weight, struct error *err
 				"rank %zu sent a parameter shard of the wrong size; check that all "
 				"hosts run the same dstrain version (protocol error)",
 				rank);
-		memcpy(weight + start_of(server, rank), wire.next, wire.left);
+		memcpy(weight + server->bounds[rank], wire.next, wire.left);
 	}
 	return 0;
 }
@@ -371,7 +371,7 @@ static int server_begin(void *memory, const float *weight, struct error *err)
 	int status;
 
 	status = restore_counts(server, err);
-	memcpy(server->shard.values, weight + start_of(server, server->own),
+	memcpy(server->shard.values, weight + server->bounds[server->own],
 	       server->shard.count * sizeof(*weight));
 	all_have(server, weight);
 	return status;
@@ -414,7 +414,7 @@ static int receive_update(struct server *server, size_t peer, const void *bytes,
 	tail = wire_reader(wire.next + wire.left - OWN, OWN);
 	update.own = wire_get_f64(&tail);
 	update.floats = exchange_pushed(server->env.exchange, (int)peer, wire.next, wire.left - OWN,
-					start_of(server, server->own), server->incoming,
+					server->bounds[server->own], server->incoming,
 					server->shard.count, err);
 	if (!update.floats)
 		return -1;
@@ -466,8 +466,6 @@ void server_fini(void *memory)
 
 	if (!server)
 		return;
-	param_shard_release(&server->shard);
-	param_map_release(&server->param_map);
 	buf_release(&server->out);
 	buf_release(&server->reply);
 }

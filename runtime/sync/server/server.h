@@ -17,23 +17,6 @@
 
 struct server;
 
-/* Common options. */
-struct server_params {
-	struct opt_counts servers;
-	double rate;
-};
-
-/* clang-format off */
-#define SERVER_OPTIONS(type, member) \
-	{ "servers", OPT_COUNTS, offsetof(type, member.servers), "", \
-	  "ranks that hold parameter shards; empty: all", .max = 65534 }, \
-	{ "rate", OPT_REAL, offsetof(type, member.rate), "1", \
-	  "server learning rate: each update is multiplied by rate / ranks", .min = 0, .max = 1e6 }
-#define SERVER_OVERLAP(type, member) \
-	{ "overlap", OPT_BOOL, offsetof(type, member), "yes", \
-	  "overlap the next step's computation with the exchange" }
-/* clang-format on */
-
 /* Optional hooks that report on a rank's own updates. They run on the training thread. */
 struct server_witness {
 	void *arg;
@@ -53,6 +36,24 @@ struct server_rule {
 	const struct server_witness *witness;  /* NULL: no reports; borrowed */
 };
 
+/* Must be the first member of a strategy's params. */
+struct server_params {
+	struct opt_counts servers;
+	double rate;
+	struct server_rule rule; /* zero, except for the members that a strategy has as options */
+};
+
+/* clang-format off */
+#define SERVER_OPTIONS \
+	{ "servers", OPT_COUNTS, offsetof(struct server_params, servers), "", \
+	  "ranks that hold parameter shards; empty: all", .max = 65534 }, \
+	{ "rate", OPT_REAL, offsetof(struct server_params, rate), "1", \
+	  "server learning rate: each update is multiplied by rate / ranks", .min = 0, .max = 1e6 }
+#define SERVER_OVERLAP \
+	{ "overlap", OPT_BOOL, offsetof(struct server_params, rule.overlap), "yes", \
+	  "overlap the next step's computation with the exchange" }
+/* clang-format on */
+
 /* Members of strategies whose state begins with a pointer to their server. */
 #define SERVER_STRATEGY                                                               \
 	.payload = SYNC_PAYLOAD_UPDATES, .own_samples = true, .async = &server_async, \
@@ -60,9 +61,7 @@ struct server_rule {
 extern const struct sync_async server_async;
 extern const struct sync_array server_arrays[];
 
-int server_init(void *memory, const struct server_params *params, const struct server_rule *rule,
-		const struct sync_env *env, struct error *err);
-/* These two require params that begin with a struct server_params. */
+int server_init(void *memory, const void *params, const struct sync_env *env, struct error *err);
 struct sync_memory server_memory(const void *params, const struct sync_sizes *sizes);
 /* Returns a holder's fraction of the parameters. */
 static inline double server_shard(const void *params, const struct sync_sizes *sizes)

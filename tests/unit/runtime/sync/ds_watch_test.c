@@ -35,24 +35,18 @@ static void scene_begin(struct scene *scene)
 				.bytes = BYTES,
 				.compute_s = NAN,
 				.consensus_period = 8 };
-	struct ds_watch_env watch = { .host_of = host_of,
-				      .world = HOSTS,
-				      .bytes = BYTES,
-				      .compute_s = NAN,
-				      .consensus_period = 8,
-				      .most_phases = 64 };
 	struct plan_list list;
 	struct error err;
 
 	*scene = (struct scene){ 0 };
 	racks_build(&scene->measured);
 	links_copy(&scene->real, &scene->measured);
-	env.links = watch.links = &scene->measured;
+	env.links = &scene->measured;
 	assert_int_equal(plan_build(&list, &env, &err), 0);
 	assert_int_equal(list.plans[0].kind, PLAN_DS_SYNC);
 	schedule_copy(&scene->schedule, &list.plans[0].schedule);
 	plan_list_release(&list);
-	scene->watch = ds_watch_new(&watch);
+	scene->watch = ds_watch_new(&env, 64);
 }
 
 static void scene_end(struct scene *scene)

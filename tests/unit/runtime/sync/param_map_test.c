@@ -1,6 +1,7 @@
 /* Who holds which parameters. */
 #include "tests/support/unit.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/error.h"
@@ -17,15 +18,15 @@ static struct opt_counts nobody;
 
 static void check(const struct sync_env *env, const struct opt_counts *servers, const size_t *want)
 {
-	struct param_map param_map = { 0 };
 	struct error err;
+	size_t *bounds = param_map_bounds(servers, env, &err);
 
-	assert_int_equal(param_map_make(&param_map, servers, env, &err), 0);
+	assert_non_null(bounds);
 	for (size_t r = 0; r < RANKS; r++)
-		assert_int_equal(param_map_count(&param_map, r), want[r]);
-	assert_int_equal(param_map.bounds[0], 0);
-	assert_int_equal(param_map.bounds[RANKS], env->count);
-	param_map_release(&param_map);
+		assert_int_equal(bounds[r + 1] - bounds[r], want[r]);
+	assert_int_equal(bounds[0], 0);
+	assert_int_equal(bounds[RANKS], env->count);
+	free(bounds);
 }
 
 static void all_ranks_hold_as_much_where_links_are_unknown(void **state)
@@ -82,16 +83,15 @@ static void ranks_that_are_not_there_or_twice_are_refused(void **state)
 	size_t named[] = { 2, 4 };
 	struct opt_counts servers = { named, 2 };
 	struct sync_env env = { .world = &world, .count = COUNT };
-	struct param_map param_map = { 0 };
 	struct error err;
 
 	(void)state;
-	assert_int_equal(param_map_make(&param_map, &servers, &env, &err), -1);
+	assert_null(param_map_bounds(&servers, &env, &err));
 	assert_string_equal(
 		err.text,
 		"sync.servers: invalid rank 4; it must be less than the number of ranks (4)");
 	named[1] = 2;
-	assert_int_equal(param_map_make(&param_map, &servers, &env, &err), -1);
+	assert_null(param_map_bounds(&servers, &env, &err));
 	assert_string_equal(err.text, "sync.servers: rank 2 is listed twice");
 }
 

@@ -15,6 +15,7 @@ enum { WORKERS = 4, COUNT = 100, UPDATES = 400 };
 struct desk {
 	struct param_shard shard;
 	uint64_t clock[WORKERS], pending[WORKERS], waiting[WORKERS], version;
+	float values[COUNT], update[COUNT], held[WORKERS * COUNT];
 };
 
 static void desk_open(struct desk *desk, struct dampening dampening, bool rounds,
@@ -29,9 +30,11 @@ static void desk_open(struct desk *desk, struct dampening dampening, bool rounds
 		.judge = judge,
 		.ledger = { .workers = WORKERS, .clock = desk->clock, .pending = desk->pending },
 		.version = &desk->version,
-		.waiting = desk->waiting
+		.waiting = desk->waiting,
+		.values = desk->values,
+		.update = desk->update,
+		.held = desk->held
 	};
-	param_shard_init(&desk->shard);
 	for (size_t i = 0; i < COUNT; i++)
 		desk->shard.values[i] = (float)i;
 }
@@ -69,7 +72,6 @@ static void an_update_is_a_part_of_a_step_and_applied_once(void **state)
 	assert_int_equal(desk.version, 1);
 	for (size_t i = 0; i < COUNT; i++)
 		assert_true(desk.shard.values[i] == (float)i + x[i] * (1.0f / WORKERS));
-	param_shard_release(&desk.shard);
 }
 
 static void an_update_after_a_gap_is_dropped(void **state)
@@ -84,7 +86,6 @@ static void an_update_after_a_gap_is_dropped(void **state)
 	assert_false(param_shard_take(&desk.shard, &update));
 	assert_int_equal(desk.version, 0);
 	assert_true(desk.shard.values[1] == 1);
-	param_shard_release(&desk.shard);
 }
 
 /* An update that missed as many others as there are workers is one step late. */
@@ -105,7 +106,6 @@ static void a_late_update_is_dampened_by_the_steps_that_it_missed(void **state)
 		assert_true(desk.shard.values[i] == (float)i + x[i] * (0.5f / WORKERS));
 	param_shard_report(&desk.shard, &median, &most, &accepted);
 	assert_true(median == 0 && most == WORKERS && accepted == 1);
-	param_shard_release(&desk.shard);
 }
 
 static void a_round_has_the_same_bits_whoever_comes_first(void **state)
@@ -130,8 +130,6 @@ static void a_round_has_the_same_bits_whoever_comes_first(void **state)
 		assert_memory_equal(desks[0].shard.values, desks[1].shard.values,
 				    COUNT * sizeof(float));
 	}
-	param_shard_release(&desks[0].shard);
-	param_shard_release(&desks[1].shard);
 }
 
 struct court {
@@ -206,8 +204,6 @@ static void a_log_of_updates_replayed_gives_the_same_bits(void **state)
 	replay(&first, 1);
 	replay(&second, 1);
 	assert_memory_equal(first.shard.values, second.shard.values, COUNT * sizeof(float));
-	param_shard_release(&first.shard);
-	param_shard_release(&second.shard);
 }
 
 /* Nothing is late, and nobody is thought to lie. */
@@ -228,8 +224,6 @@ static void kardam_without_cause_is_plain_descent(void **state)
 		send(&plain, w, ++clock[w], plain.version, x);
 	}
 	assert_memory_equal(kardam.shard.values, plain.shard.values, COUNT * sizeof(float));
-	param_shard_release(&kardam.shard);
-	param_shard_release(&plain.shard);
 }
 
 /* The fourth is silent, and of three that come in any order each must have its turn. */
@@ -264,7 +258,6 @@ static void what_comes_before_its_turn_waits_for_it_and_is_applied_once(void **s
 	assert_true(sum == -(double)(court.count * COUNT));
 	param_shard_report(&desk.shard, &median, &most, &accepted);
 	assert_true(accepted > 0.9);
-	param_shard_release(&desk.shard);
 	kardam_filter_free(court.filter);
 }
 
@@ -296,7 +289,6 @@ static void the_next_update_takes_the_place_of_one_that_waits(void **state)
 	send(&desk, 1, 2, 1, small);
 	assert_int_equal(desk.version, 4);
 	assert_true(desk.shard.values[0] == 0.5f + 0.5f + 0.5f + 1);
-	param_shard_release(&desk.shard);
 	kardam_filter_free(court.filter);
 }
 

@@ -5,6 +5,7 @@
 #include <math.h>
 
 #include "runtime/device/rng.h"
+#include "runtime/sync/core/sync_internal.h"
 #include "runtime/sync/gossip/prague_groups.h"
 
 enum { WORLD = 8, EVENTS = 20000 };
@@ -25,7 +26,11 @@ static double duration(const struct race *race, int place, uint64_t event)
 /* Averaging takes no time. Returns when the last step ended. */
 static double simulate(struct race *race, uint64_t seed)
 {
-	struct prague_groups *groups = prague_groups_new(WORLD, 3, 4, seed);
+	struct sync owner = { 0 };
+	struct sync_env env = { .world = &(struct group){ .count = WORLD },
+				.seed = seed,
+				.sync = &owner };
+	struct prague_groups *groups = prague_groups_new(&env, 3, 4);
 	double done[WORLD], now = 0; /* when a rank's step ends; INFINITY: it waits */
 
 	for (int i = 0; i < WORLD; i++)
@@ -44,7 +49,7 @@ static double simulate(struct race *race, uint64_t seed)
 			done[members[i]] = now + duration(race, members[i], event);
 		}
 	}
-	prague_groups_free(groups);
+	sync_arrays_release(&owner.arrays);
 	return now;
 }
 

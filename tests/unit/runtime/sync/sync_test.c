@@ -280,6 +280,7 @@ static void a_strategy_of_weights_alone_sees_them_after_the_update(void **state)
 	sync = witness_open(&witness_weight, &notes, NULL, 1024);
 	sync_step(sync, 3, grad, grad);
 	sync_ready(sync, 0, COUNT);
+	sync_seek(sync, 0); /* as after a lost peer; there is nothing to wait for */
 	cluster_must(sync_gradients(sync, &err), &err);
 	cluster_must(sync_weights(sync, 3, weight, &err), &err);
 	assert_int_equal(notes.weights_step, 3);
