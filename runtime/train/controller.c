@@ -53,12 +53,11 @@ struct verdict {
 
 struct controller {
 	struct controller_env env;
-	struct group group;
-	struct choice_watch *watch; /* NULL unless this is rank 0, and it makes decisions */
-	struct interval now;	    /* since the last one was sent */
-	struct estimate estimate;   /* of the setting in force */
-	size_t review_at;	    /* completed steps at the end of the interval */
-	size_t interval;
+	uint64_t tag;		       /* of reports and verdicts */
+	struct choice_watch *watch;    /* NULL unless this is rank 0, and it makes decisions */
+	struct interval now;	       /* since the last one was sent */
+	struct estimate estimate;      /* of the setting in force */
+	size_t review_at;	       /* completed steps at the end of the interval */
 	bool reviewed;		       /* the first review is over */
 	bool reports_due, verdict_due; /* messages that the next review receives */
 	struct verdict verdict;	       /* the last that was received */
@@ -109,18 +108,13 @@ void controller_free(struct controller *controller)
 	free(controller);
 }
 
-static uint64_t tag_of(const struct controller *controller)
-{
-	return coll_tag(&(struct coll_call){ .group = &controller->group, .kind = COLL_PAIRS });
-}
-
 static int receive(struct controller *controller, int member, void *bytes, size_t length,
 		   struct error *err)
 {
 	struct net *net = controller->env.net;
 	struct net_request request;
 
-	net_post_recv(net, controller->group.ranks[member], tag_of(controller), bytes, length,
+	net_post_recv(net, controller->env.group.ranks[member], controller->tag, bytes, length,
 		      &request);
 	return net_wait(net, &request, err);
 }
@@ -156,8 +150,8 @@ static int send_report(struct controller *controller, struct error *err)
 	controller->now = (struct interval){ 0 };
 	controller->reports_due = true;
 	if (!controller->watch)
-		net_post_send(net, 0, tag_of(controller), &controller->sent,
-			      sizeof(controller->sent), coll_lane_next(&controller->sends));
+		net_post_send(net, 0, controller->tag, &controller->sent, sizeof(controller->sent),
+			      coll_lane_next(&controller->sends));
 	return 0;
 }
 
@@ -173,7 +167,7 @@ static void add_intervals(struct controller *controller, const struct interval *
 		reports[rank] = intervals[rank].report;
 		all.gpus += intervals[rank].rank.gpus;
 	}
-	for (int member = 0; member < controller->group.count; member++) {
+	for (int member = 0; member < controller->env.group.count; member++) {
 		all.host_spare = fmin(all.host_spare, intervals[member].rank.host_spare);
 		all.gpu_spare = fmin(all.gpu_spare, intervals[member].rank.gpu_spare);
 		all.flops_per_s = fmin(all.flops_per_s, intervals[member].rank.flops_per_s);
@@ -197,9 +191,9 @@ static int receive_reports(struct controller *controller, struct error *err)
 	controller->reports_due = false;
 	if (!controller->watch)
 		return 0;
-	intervals = xcalloc((size_t)controller->group.count, sizeof(*intervals));
+	intervals = xcalloc((size_t)controller->env.group.count, sizeof(*intervals));
 	intervals[0] = controller->sent;
-	for (int rank = 1; rank < controller->group.count; rank++)
+	for (int rank = 1; rank < controller->env.group.count; rank++)
 		if (receive(controller, rank, &intervals[rank], sizeof(*intervals), err) < 0)
 			return -1;
 	if (controller->verdict.action != CHOICE_SWITCH)
@@ -224,8 +218,8 @@ static int send_verdict(struct controller *controller, size_t step, struct error
 	warning = choice_watch_warning(controller->watch);
 	if (warning)
 		outbox_send_text(controller->env.loop->metrics.outbox, CONTROL_WARNING, 0, warning);
-	for (int rank = 1; rank < controller->group.count; rank++)
-		net_post_send(net, controller->group.ranks[rank], tag_of(controller), verdict,
+	for (int rank = 1; rank < controller->env.group.count; rank++)
+		net_post_send(net, controller->env.group.ranks[rank], controller->tag, verdict,
 			      sizeof(*verdict), coll_lane_next(&controller->sends));
 	return 0;
 }
@@ -248,7 +242,7 @@ static int broadcast_choice(struct controller *controller, struct error *err)
 
 	if (json)
 		json_print(json, 0, &text);
-	if (coll_broadcast_buf(net, &controller->group, 0, &text, err) < 0)
+	if (coll_broadcast_buf(net, &controller->env.group, 0, &text, err) < 0)
 		return -1;
 	if (json)
 		return 0;
@@ -346,7 +340,7 @@ static int apply(struct controller *controller, const struct choice *choice, str
 		if (relaxed && sync_is_replicated(loop->sync) && average_optimizer(loop, err) < 0)
 			return -1;
 	}
-	if (controller->group.index == 0)
+	if (controller->env.group.index == 0)
 		announce(controller, choice);
 	if (choice->keeps)
 		gate_sleep(loop->gate, clock_now() + RESTART_S);
@@ -360,54 +354,68 @@ static void schedule_review(struct controller *controller, size_t step)
 		sync_expect_replace(controller->env.loop->sync, step);
 }
 
-static int decide_now(struct controller *controller, size_t completed, struct error *err);
-
-/* Carries out the verdict. A measurement is followed by another verdict. */
-static int act(struct controller *controller, size_t completed, struct error *err)
+/* Measures the links, and waits for another verdict. */
+static int measure_again(struct controller *controller, size_t completed, struct error *err)
 {
 	struct controller_env *env = &controller->env;
+	uint64_t before;
+
+	if (sync_drain(env->loop->sync, err) < 0)
+		return -1;
+	before = net_payload_sent(env->loop->net);
+	if (env->group.index < env->loop->world.count && /* the first slice */
+	    measure_links(env->links, env->plan, env->loop, err) < 0)
+		return -1;
+	env->loop->metrics.start += net_payload_sent(env->loop->net) - before;
+	if (controller->watch)
+		choice_watch_measured(controller->watch);
+	return send_verdict(controller, completed, err) < 0 ? -1 : receive_verdict(controller, err);
+}
+
+int controller_veto(const struct controller_env *env, const struct choice *next, struct error *err)
+{
+	float objections = env->loop->backend->needs_equal;
+
+	if (next->level <= CHOICE_QUANTISED || job_kind(env->job)->has_checkpoints)
+		return 0;
+	if (coll_allreduce(env->net, &env->group, COLL_AUTO, &objections, 1, err) < 0)
+		return -1;
+	return objections > 0;
+}
+
+/* Carries out CHOICE_SWITCH. Returns 1 if a script has vetoed it. */
+static int try_switch(struct controller *controller, size_t completed, struct error *err)
+{
+	int status;
+
+	controller->next.step = completed;
+	controller->estimate = (struct estimate){ 0 };
+	if (broadcast_choice(controller, err) < 0)
+		return -1;
+	status = controller_veto(&controller->env, &controller->next, err);
+	if (status == 0)
+		status = apply(controller, &controller->next, err);
+	choice_release(&controller->next);
+	return status;
+}
+
+static int decide_now(struct controller *controller, size_t completed, struct error *err);
+
+/* Carries out the verdict. A veto is reported at once, and followed by another verdict. */
+static int act(struct controller *controller, size_t completed, struct error *err)
+{
 	int status = 0;
 
-	if (controller->verdict.action == CHOICE_MEASURE) {
-		uint64_t before;
-
-		if (sync_drain(env->loop->sync, err) < 0)
-			return -1;
-		before = net_payload_sent(env->loop->net);
-		if (controller->group.index < env->loop->world.count && /* the first slice */
-		    measure_links(env->links, env->plan, env->loop, err) < 0)
-			return -1;
-		env->loop->metrics.start += net_payload_sent(env->loop->net) - before;
-		if (controller->watch)
-			choice_watch_measured(controller->watch);
-		if (send_verdict(controller, completed, err) < 0 ||
-		    receive_verdict(controller, err) < 0)
-			return -1;
-	}
-	if (controller->verdict.action == CHOICE_SWITCH) {
-		float objections =
-			env->loop->backend->needs_equal; /* may be newer than the reports */
-
-		controller->next.step = completed;
-		controller->estimate = (struct estimate){ 0 };
-		if (broadcast_choice(controller, err) < 0)
-			return -1;
-		if (controller->next.level <= CHOICE_QUANTISED ||
-		    job_kind(env->job)->has_checkpoints)
-			objections = 0;
-		else if (coll_allreduce(env->net, &controller->group, COLL_AUTO, &objections, 1,
-					err) < 0)
-			return -1;
-		if (objections > 0) {
-			choice_release(&controller->next);
-			controller->verdict.action = CHOICE_KEEP;
-			controller->now = (struct interval){ 0 };
-			return decide_now(controller, completed, err);
-		}
-		status = apply(controller, &controller->next, err);
-		choice_release(&controller->next);
-	}
+	if (controller->verdict.action == CHOICE_MEASURE &&
+	    measure_again(controller, completed, err) < 0)
+		return -1;
+	if (controller->verdict.action == CHOICE_SWITCH)
+		status = try_switch(controller, completed, err);
 	controller->verdict.action = CHOICE_KEEP;
+	if (status > 0) {
+		controller->now = (struct interval){ 0 };
+		return decide_now(controller, completed, err);
+	}
 	controller->now = (struct interval){ .report.steps = -1 };
 	schedule_review(controller, completed + 1 + controller->verdict.interval);
 	return status;
@@ -503,7 +511,7 @@ static int controller_start(void *arg, struct error *err)
 			controller->replayed = (size_t)(inherited - plan->choices.entries) + 1;
 		return replay(controller, first, err);
 	}
-	if (controller->group.index == 0)
+	if (controller->env.group.index == 0)
 		controller->watch = new_watch(&controller->env);
 	if (inherited && first == 0 &&
 	    controller->env.rebuild(controller->env.arg, inherited, err) < 0)
@@ -573,9 +581,9 @@ static int controller_end(void *arg, size_t completed, const char *why, bool *qu
 	SCOPED_FREE char *reason = xstrdup(why);
 
 	*quantises = env->job->plan.max_level > CHOICE_EXACT && has_slow_link(env->links);
-	if (coll_broadcast(env->net, &controller->group, 0, quantises, sizeof(*quantises), err) < 0)
+	if (coll_broadcast(env->net, &env->group, 0, quantises, sizeof(*quantises), err) < 0)
 		return -1;
-	if (controller->group.index == 0)
+	if (controller->env.group.index == 0)
 		announce(controller,
 			 &(struct choice){ .step = completed,
 					   .world = env->plan->world,
@@ -596,10 +604,11 @@ struct controller *controller_new(const struct controller_env *env)
 	struct controller *controller = xcalloc(1, sizeof(*controller));
 
 	controller->env = *env;
-	controller->group = env->group;
 	controller->sent.rank.flops_per_s = job_flops_per_s(env->job, env->ranks_here);
-	controller->group.id = CONTROLLER;
-	controller->sends = coll_lane_new((size_t)controller->group.count);
+	controller->env.group.id = CONTROLLER;
+	controller->tag = coll_tag(
+		&(struct coll_call){ .group = &controller->env.group, .kind = COLL_PAIRS });
+	controller->sends = coll_lane_new((size_t)controller->env.group.count);
 	env->loop->hooks = (struct loop_hooks){ controller_start, controller_step, controller_end,
 						controller };
 	return controller;

@@ -45,6 +45,10 @@ const struct choice *controller_inherited(const struct rank_plan *plan, size_t s
 int controller_links(struct links *links, const struct rank_plan *plan, const struct loop *loop,
 		     struct error *err);
 
+/* Collective over env->group. Returns 1 if `next` lets the weights differ, although the unchanged
+ * script of some rank needs them equal. That need may be newer than the reports behind `next`. */
+int controller_veto(const struct controller_env *env, const struct choice *next, struct error *err);
+
 /* Sets the hooks of env->loop. */
 struct controller *controller_new(const struct controller_env *env);
 void controller_free(struct controller *controller); /* may be NULL; before net_close */
