@@ -23,11 +23,6 @@ enum { TERM_WIDTH = 16 };
 
 static const double PLANNED_GAIN = 1.5; /* of a planned allreduce, required for a note */
 
-static double relative_time(const struct choices *choices, const struct choice *choice)
-{
-	return choice_seconds(choice) / choice_seconds(&choices->entries[0]);
-}
-
 /* Steps after which the loss is expected to equal that of bsp; 0: unknown. */
 static uint64_t equivalent_steps(const struct choice *choice, const struct choice_env *env)
 {
@@ -46,7 +41,8 @@ static struct json *candidate_json(const struct choices *choices, size_t i,
 	for (int rank = 0; rank < env->world; rank++)
 		decision.hosts[rank] = env->links->names[env->host_of[rank]];
 	json = decision_json(&decision, groups);
-	json_add_real(json, "relative_time", relative_time(choices, choice));
+	json_add_real(json, "relative_time",
+		      choice_seconds(choice) / choice_seconds(choices->entries));
 	if (env->steps)
 		json_add_count(json, "equivalent_steps", equivalent_steps(choice, env));
 	free(decision.hosts);
@@ -80,7 +76,7 @@ static void fill_table(struct table *table, const struct query *query)
 			continue;
 		table_add(table, choice->step_s < 0.1 ? "%.2f" : "%.1f", choice->step_s * 1e3);
 		table_add(table, "%.2f", choice->factor);
-		table_add(table, "%.2f", relative_time(choices, choice));
+		table_add(table, "%.2f", choice_seconds(choice) / choice_seconds(choices->entries));
 		table_add(table, "%s%s", choice->summary, baseline ? " (baseline)" : "");
 	}
 }

@@ -99,10 +99,10 @@ static char *reason(const struct plan_list *list, const struct plan *chosen, con
 
 	if (job_aggregation(job).mode != AGGREGATION_ALLREDUCE)
 		return xstrdup("the aggregation is chosen from the links");
-	if (!planning_predicts(chosen, job) && !job_has_layout(job))
-		return xasprintf("%s, step time not predicted", job->sync.entry->name);
 	if (job_has_layout(job))
 		return xasprintf("%s between the replicas", label);
+	if (!planning_predicts(chosen, job))
+		return xasprintf("%s, step time not predicted", job->sync.entry->name);
 	if (isnan(chosen->step_s))
 		return xasprintf("%s, step time not predicted", label);
 	buf_addf(&text, "%s, predicted %.3g s%s per step", label, chosen->step_s,

@@ -12,17 +12,6 @@
 #include "lib/links/topology.h"
 #include "lib/stream/decode.h"
 
-static int read_tree(struct links *out, struct links_script *script, const struct buf *text,
-		     const char *path, bool classes, struct problems *problems, struct error *err)
-{
-	SCOPED(topology_release) struct topology topology = { 0 };
-
-	if (topology_read(&topology, text, path, classes, problems, err) < 0)
-		return -1;
-	topology_links(&topology, out, script);
-	return 0;
-}
-
 /* First line that is neither blank nor a comment. */
 static const char *first_line(const char *text)
 {
@@ -51,6 +40,7 @@ static int load_any(struct links *out, struct links_script *script, const char *
 		    struct error *err)
 {
 	SCOPED_BUF struct buf text = { 0 };
+	SCOPED(topology_release) struct topology topology = { 0 };
 	const char *line;
 	int status = decode_file(&text, path, LINKS_FILE_BYTES, err);
 
@@ -70,10 +60,14 @@ static int load_any(struct links *out, struct links_script *script, const char *
 				 "the round-trip times in '%s' require a bandwidth matrix, but "
 				 "'%s' has another format",
 				 rtt_path, path);
-	if (!is_json(line))
-		return read_tree(out, script, &text, path, classes, problems, err);
-	return links_parse(out, text.data, text.length, err) < 0 ? error_prefix(err, "%s", path)
-								 : 0;
+	if (is_json(line))
+		return links_parse(out, text.data, text.length, err) < 0
+			       ? error_prefix(err, "%s", path)
+			       : 0;
+	if (topology_read(&topology, &text, path, classes, problems, err) < 0)
+		return -1;
+	topology_links(&topology, out, script);
+	return 0;
 }
 
 int links_load(struct links *out, struct links_script *script, const char *path,

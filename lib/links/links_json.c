@@ -34,8 +34,13 @@ static const struct column host_columns[] = {
 	{ "gpu_integrated", offsetof(struct link_host, gpu_integrated), true },
 };
 
+/* This list has an array of its own. */
+static const struct column compute_column = { "compute_s", .may_be_zero = true };
+
 static double *host_number(const struct links *links, size_t host, const struct column *column)
 {
+	if (column == &compute_column)
+		return &links->compute_s[host];
 	return (void *)((char *)&links->machines[host] + column->offset);
 }
 
@@ -135,8 +140,7 @@ void links_print(const struct links *links, struct buf *out)
 	json_print(json, 1, out);
 }
 
-static int links_json_read_number(double *out, const struct json *json, bool may_be_zero,
-				  struct error *err)
+static int read_number(double *out, const struct json *json, bool may_be_zero, struct error *err)
 {
 	*out = NAN;
 	if (!json)
@@ -165,9 +169,8 @@ static int read_matrix(struct links *links, const struct column *column, const s
 					 "'%s', row %zu: needs a number for each of the %zu hosts",
 					 column->key, i + 1, hosts);
 		for (size_t j = 0; j < hosts; j++)
-			if (links_json_read_number(
-				    pair_number(links_pair(links, i, j), column->offset),
-				    json_at(row, j), column->may_be_zero, err) < 0)
+			if (read_number(pair_number(links_pair(links, i, j), column->offset),
+					json_at(row, j), column->may_be_zero, err) < 0)
 				return error_prefix(err, "'%s', row %zu, column %zu", column->key,
 						    i + 1, j + 1);
 	}
@@ -189,7 +192,7 @@ static int read_members(bool *side, const struct links *links, const struct json
 	return 0;
 }
 
-/* Returns 1 for "others", which needs the other side first. */
+/* Leaves "others" to the caller, because it needs the other side first. */
 static int read_side(bool *side, const struct links *links, const struct json *json,
 		     struct error *err)
 {
@@ -204,38 +207,31 @@ static int read_side(bool *side, const struct links *links, const struct json *j
 	return 0;
 }
 
-static bool is_others(const struct json *json)
-{
-	const char *word = json_text(json);
-
-	return word && strcmp(word, "others") == 0;
-}
-
 static int read_segment(struct links *links, const struct json *json, struct error *err)
 {
-	const struct json *from = json_get(json, "from"), *to = json_get(json, "to");
+	bool from_others = json_has_text(json, "from", "others");
+	bool to_others = json_has_text(json, "to", "others");
 	const char *name = json_get_text(json, "name");
 	struct link_segment *segment;
 
 	if (!name)
 		return error_set(err, "missing name");
 	segment = links_add_segment(links, name, NAN);
-	if (links_json_read_number(&segment->bytes_per_s, json_get(json, "bytes_per_s"), false,
-				   err) < 0)
+	if (read_number(&segment->bytes_per_s, json_get(json, "bytes_per_s"), false, err) < 0)
 		return error_prefix(err, "'%s': bytes_per_s", name);
 	if (json_get(json, "spread") &&
-	    links_json_read_number(&segment->spread, json_get(json, "spread"), true, err) < 0)
+	    read_number(&segment->spread, json_get(json, "spread"), true, err) < 0)
 		return error_prefix(err, "'%s': spread", name);
-	if (read_side(segment->from, links, from, err) < 0)
+	if (read_side(segment->from, links, json_get(json, "from"), err) < 0)
 		return error_prefix(err, "'%s': from", name);
-	if (read_side(segment->to, links, to, err) < 0)
+	if (read_side(segment->to, links, json_get(json, "to"), err) < 0)
 		return error_prefix(err, "'%s': to", name);
-	if (is_others(from) && is_others(to))
+	if (from_others && to_others)
 		return error_set(err, "'%s': 'from' and 'to' cannot both be \"others\"", name);
 	for (size_t i = 0; i < links->hosts; i++) {
-		if (is_others(from))
+		if (from_others)
 			segment->from[i] = !segment->to[i];
-		if (is_others(to))
+		if (to_others)
 			segment->to[i] = !segment->from[i];
 	}
 	return 0;
@@ -261,29 +257,17 @@ static int links_json_read_hosts(struct links *out, const struct json *json, str
 	return 0;
 }
 
-static int read_compute(struct links *out, const struct json *json, struct error *err)
-{
-	if (!json)
-		return 0;
-	if (json_size(json) != out->hosts)
-		return error_set(err, "'compute_s' needs a number for each of the %zu hosts",
-				 out->hosts);
-	out->compute_s = xcalloc(out->hosts, sizeof(*out->compute_s));
-	for (size_t i = 0; i < out->hosts; i++)
-		if (links_json_read_number(&out->compute_s[i], json_at(json, i), true, err) < 0)
-			return error_prefix(err, "'compute_s', item %zu", i + 1);
-	return 0;
-}
-
-static int read_host_column(struct links *out, const struct column *column, const struct json *list,
+static int read_host_column(struct links *out, const struct column *column, const struct json *json,
 			    struct error *err)
 {
+	const struct json *list = json_get(json, column->key);
+
 	if (list && json_size(list) != out->hosts)
 		return error_set(err, "'%s' needs a number for each of the %zu hosts", column->key,
 				 out->hosts);
 	for (size_t i = 0; list && i < out->hosts; i++)
-		if (links_json_read_number(host_number(out, i, column), json_at(list, i),
-					   column->may_be_zero, err) < 0)
+		if (read_number(host_number(out, i, column), json_at(list, i), column->may_be_zero,
+				err) < 0)
 			return error_prefix(err, "'%s', item %zu", column->key, i + 1);
 	return 0;
 }
@@ -301,10 +285,11 @@ static int links_json_read_all(struct links *out, const struct json *json, struc
 		if (read_segment(out, json_at(segments, i), err) < 0)
 			return error_prefix(err, "segment %zu", i + 1);
 	for (size_t i = 0; i < ARRAY_SIZE(host_columns); i++)
-		if (read_host_column(out, &host_columns[i], json_get(json, host_columns[i].key),
-				     err) < 0)
+		if (read_host_column(out, &host_columns[i], json, err) < 0)
 			return -1;
-	return read_compute(out, json_get(json, "compute_s"), err);
+	if (json_get(json, "compute_s"))
+		out->compute_s = xcalloc(out->hosts, sizeof(*out->compute_s));
+	return read_host_column(out, &compute_column, json, err);
 }
 
 int links_from_json(struct links *out, const struct json *json, struct error *err)

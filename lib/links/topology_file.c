@@ -222,12 +222,6 @@ static int read_rate(double *bytes_per_s, const char *text, struct error *err)
 	return 0;
 }
 
-static void topology_file_report(struct reading *r, const struct setting *entry,
-				 const struct error *err)
-{
-	problems_add(&r->problems, entry->value_location, "%s", err->text);
-}
-
 static void set_rate(struct reading *r, const struct setting *entry, double *bytes_per_s)
 {
 	struct error err;
@@ -238,7 +232,7 @@ static void set_rate(struct reading *r, const struct setting *entry, double *byt
 			     "expected a rate such as 100mbit");
 	else if (entry->kind == SETTING_SCALAR &&
 		 read_rate(bytes_per_s, entry->values[0], &err) < 0)
-		topology_file_report(r, entry, &err);
+		problems_add(&r->problems, entry->value_location, "%s", err.text);
 }
 
 /* Reports keys directly below `prefix` that are not in `keys`. */
@@ -301,7 +295,7 @@ static bool read_seconds(struct reading *r, const char *key, double *seconds)
 		problems_add(&r->problems, entry->value_location,
 			     "expected a duration such as 0.2ms");
 	else if (units_seconds(seconds, entry->values[0], &err) < 0)
-		topology_file_report(r, entry, &err);
+		problems_add(&r->problems, entry->value_location, "%s", err.text);
 	else
 		return true;
 	return false;

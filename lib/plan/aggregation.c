@@ -189,16 +189,6 @@ static double predict_allreduce(const struct search *search)
 	return env->plan && env->plan->schedule.phases ? fmin(seconds, env->plan->comm_s) : seconds;
 }
 
-/* Without links its time is NAN, which no other candidate beats. */
-static void consider_allreduce(struct search *search)
-{
-	struct aggregation *best = search->best;
-
-	best->mode = AGGREGATION_ALLREDUCE;
-	best->seconds = search->env->links ? predict_allreduce(search) : NAN;
-	best->seconds_of[best->mode] = best->seconds;
-}
-
 /* The best connected rank of each rack collects its updates; of each host, if hosts have several.
  */
 static void consider_racks(struct search *search)
@@ -229,8 +219,12 @@ static void consider_all(struct search *search)
 	int most = (int)fmax(fmin(fmin(world, SHARDS_MAX), env->bytes / sizeof(float)), 1);
 	const int *order = search->trial.order;
 
-	if (env->mode == AGGREGATION_AUTO && !env->open)
-		consider_allreduce(search);
+	if (env->mode == AGGREGATION_AUTO && !env->open) {
+		/* Without links its time is NAN, which no other candidate beats. */
+		search->best->mode = AGGREGATION_ALLREDUCE;
+		search->best->seconds = env->links ? predict_allreduce(search) : NAN;
+		search->best->seconds_of[AGGREGATION_ALLREDUCE] = search->best->seconds;
+	}
 	memset(parent, -1, (size_t)world * sizeof(*parent));
 	consider(search, AGGREGATION_SINGLE, 1);
 	if (env->links)

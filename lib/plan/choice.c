@@ -50,15 +50,11 @@ enum choice_level choice_safer_level(const struct choice *choice)
 
 struct json *choice_json(const struct choice *choice)
 {
-	struct json *json = json_object_new(), *shares = json_array_new(),
-		    *keeps = json_array_new();
+	struct json *json = json_object_new(), *keeps = json_array_new();
 
-	for (int rank = 0; rank < choice->world; rank++) {
-		if (choice->shares)
-			json_add_count(shares, NULL, choice->shares[rank]);
-		if (choice->keeps && choice->keeps[rank])
+	for (int rank = 0; choice->keeps && rank < choice->world; rank++)
+		if (choice->keeps[rank])
 			json_add_count(keeps, NULL, (uint64_t)rank);
-	}
 	json_add_count(json, "step", choice->step);
 	json_add_count(json, "ranks", (uint64_t)choice->world);
 	json_add_text(json, "level", choice_levels[choice->level]);
@@ -66,7 +62,7 @@ struct json *choice_json(const struct choice *choice)
 	fields_add_json(json, fields, choice);
 	if (choice->prior_factor >= 1 && choice->prior_factor != choice->factor)
 		json_add_real(json, "prior_factor", choice->prior_factor);
-	json_add(json, "shares", shares);
+	json_add_counts(json, "shares", choice->shares, choice->shares ? (size_t)choice->world : 0);
 	json_add(json, "keeps", keeps);
 	if (choice->plan.schedule.phases)
 		json_add(json, "plan", plan_json(&choice->plan));
@@ -258,23 +254,18 @@ struct json *choices_json(const struct choices *choices)
 	return json;
 }
 
+/* The caller releases `out`, also after an error. */
 int choices_from_json(struct choices *out, const struct json *json, struct error *err)
 {
 	*out = (struct choices){ 0 };
 	for (size_t i = 0; i < json_size(json); i++) {
 		struct choice choice;
-		int status = choice_from_json(&choice, json_at(json, i), err);
 
-		if (status == 0 && i > 0 && choice.step < out->entries[i - 1].step)
-			status =
-				error_set(err, "the decisions are not in the order of their steps");
-		if (status == 0)
-			choices_add(out, &choice);
-		choice_release(&choice);
-		if (status < 0) {
-			choices_release(out);
+		if (choice_from_json(&choice, json_at(json, i), err) < 0)
 			return -1;
-		}
+		ARRAY_APPEND(out->entries, out->count, choice);
+		if (i > 0 && choice.step < out->entries[i - 1].step)
+			return error_set(err, "the decisions are not in the order of their steps");
 	}
 	return 0;
 }

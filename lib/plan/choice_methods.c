@@ -182,6 +182,7 @@ static double pricing_local(const struct pricing *pricing, const struct offer *o
 	const struct choice_method *method = &offer->method;
 	struct cost_codec codec = pricing_quantised(pricing).codec;
 	bool gathers = offer->way == COST_GATHER;
+	double flops_per_s = env->flops_per_s > 0 ? env->flops_per_s : FLOPS_PER_S;
 	double terms = gathers ? env->world : 1;
 	double copied = codec.ratio + (gathers ? terms * codec.ratio : codec.sum_ratio);
 	double gpu_s = (1 + terms) * GPU_CODING_S + copied * (COPY_S + MOVE_S) +
@@ -190,9 +191,7 @@ static double pricing_local(const struct pricing *pricing, const struct offer *o
 	if (method->factors)
 		return offer->cost.codec_s + env->bytes / sizeof(float) *
 						     cost_factors_seconds(method->factors,
-									  env->flops_per_s > 0
-										  ? env->flops_per_s
-										  : FLOPS_PER_S,
+									  flops_per_s,
 									  env->gpus >= env->world);
 	if (env->gpus && method->level > CHOICE_QUANTISED && !offer->islands)
 		return pricing_offloaded(pricing, offer);
@@ -555,10 +554,8 @@ void choice_methods(struct choices *out, const struct choice_env *env, double co
 	for (int level = 0; level < CHOICE_LEVELS; level++) {
 		pricing.best[level].exact_s = pricing.best[CHOICE_EXACT].step_s;
 		if (pricing.best[level].world)
-			choices_add(out, &pricing.best[level]);
+			ARRAY_APPEND(out->entries, out->count, pricing.best[level]);
 	}
-	for (int level = 0; level < CHOICE_LEVELS; level++)
-		choice_release(&pricing.best[level]);
 	plan_draft_release(&pricing.draft);
 	partition_release(&pricing.all);
 }

@@ -304,7 +304,6 @@ static void keep_near(struct choice *several, const struct choice_env *env, cons
 static double search_fewer(struct choices *out, const struct choice_env *env, double to_beat_s)
 {
 	SCOPED_FREE double *speed = xcalloc(env->links->hosts, sizeof(*speed));
-	double single_s;
 	SCOPED_FREE bool *kept = xcalloc(env->links->hosts, sizeof(*kept));
 	SCOPED(choice_release) struct choice single = { 0 }, several = { 0 };
 	size_t fastest = 0;
@@ -316,7 +315,6 @@ static double search_fewer(struct choices *out, const struct choice_env *env, do
 			fastest = host;
 	kept[fastest] = true;
 	ranks = search_hosts(&single, env, kept);
-	single_s = single.step_s;
 	if (env->fewest > 0 && ranks < env->world) {
 		drop_hosts(&several, env, speed, to_beat_s);
 		keep_near(&several, env, speed, fastest);
@@ -325,7 +323,7 @@ static double search_fewer(struct choices *out, const struct choice_env *env, do
 		if (several.world && !env->is_last)
 			choices_add(out, &several);
 	}
-	return single_s;
+	return single.step_s;
 }
 
 static int by_time(const void *left, const void *right)
@@ -378,14 +376,14 @@ void choice_search(struct choices *out, const struct choice_env *given)
 
 		choice->single_s = single_s;
 		choice->exact_s = out->entries[0].exact_s;
-		if (i >= all) {
-			free(choice->why);
-			choice->why = xstrdup(out->entries[0].why);
-		}
-		if (i >= all && env.steps_left > 0) /* the state travels as in an exact sum */
+		if (i < all)
+			continue;
+		free(choice->why);
+		choice->why = xstrdup(out->entries[0].why);
+		if (env.steps_left > 0) /* the state travels as in an exact sum */
 			choice->pause_s +=
 				(env.restart_s + out->entries[0].comm_s) / env.steps_left;
-		if (i >= all && choice_time(choice, &env) < to_beat_s) {
+		if (choice_time(choice, &env) < to_beat_s) {
 			to_beat_s = choice_time(choice, &env) / SINGLE_GAIN;
 			chosen = i;
 		}

@@ -91,7 +91,7 @@ static void find_rtt(struct choice_watch *watch)
 	const struct links *links = watch->env.links;
 
 	watch->rtt_s = 0;
-	for (size_t i = 0; i < links->hosts * links->hosts; i++)
+	for (size_t i = 0; i < links_cells(links); i++)
 		watch->rtt_s = fmax(watch->rtt_s, links->pairs[i].rtt_s);
 }
 
@@ -166,11 +166,6 @@ static double calm_compute(const struct choice_watch *watch)
 	return choice_slowest(&watch->env, watch->current.shares, watch->compute_s);
 }
 
-static void tally(int *successive, bool seen)
-{
-	*successive = seen ? *successive + 1 : 0;
-}
-
 static void add_sample(struct choice_watch *watch, const struct choice_report *reports)
 {
 	const struct choice *current = &watch->current;
@@ -196,12 +191,12 @@ static void add_sample(struct choice_watch *watch, const struct choice_report *r
 	watch->elapsed_s += watch->step_s * steps;
 	watch->timed |= choice_memory_time(watch->memory, watch->step_s, calm_compute(watch));
 	excess_s = (watch->step_s - compute_s) - (isnan(current->step_s) ? NAN : current->wait_s);
-	tally(&watch->slow, excess_s > SLOW * watch->step_s);
-	tally(&watch->very_slow, excess_s > VERY_SLOW * watch->step_s);
+	watch->slow = excess_s > SLOW * watch->step_s ? watch->slow + 1 : 0;
+	watch->very_slow = excess_s > VERY_SLOW * watch->step_s ? watch->very_slow + 1 : 0;
 	if (excess_s > COLLAPSED * watch->step_s && excess_s * steps > COLLAPSED_S)
 		watch->very_slow = CONFIRMED;
 	quick = most_comm_s < QUICK * current->comm_s;
-	tally(&watch->quick, quick && current->factor >= HARMLESS);
+	watch->quick = quick && current->factor >= HARMLESS ? watch->quick + 1 : 0;
 	watch->refuted |= quick;
 	for (size_t i = 0; i < (size_t)steps; i++)
 		watch->has_risen |= rise_add(&watch->rise, watch->samples, loss / samples);
@@ -509,12 +504,12 @@ static void search(struct choice_watch *watch, uint64_t step, struct choice *out
 		choices_release(&found);
 		choice_search(&found, &env);
 	}
-	choice_copy(out, &found.entries[0]);
 	if (watch->current.world == 0 && watch->planned.world == env.world &&
 	    choice_is_allowed(&watch->planned, &env) && fits(watch, &watch->planned)) {
-		choice_release(out);
 		choice_copy(out, &watch->planned);
 		watch->changes = step > 0 ? MOST_CHANGES - 1 : 0;
+	} else {
+		choice_copy(out, &found.entries[0]);
 	}
 	out->step = step;
 	memcpy(watch->searched_s, watch->compute_s, (size_t)env.world * sizeof(double));

@@ -14,18 +14,12 @@ const struct coll_cost coll_cost_default = { .alpha_s = 50e-6,
 
 enum { LONG_BUCKET = 8 }; /* round trips; a bucket that takes so long is sent alone */
 
-static size_t window_at(const struct coll_cost *cost, double bytes_per_s)
-{
-	double latency_s = fmax(cost->alpha_s, WAKE_S);
-
-	return cost->one_host ? 0 : (size_t)fmin(4 * latency_s * bytes_per_s, COST_WINDOW_MAX);
-}
-
 size_t coll_cost_window(const struct coll_cost *cost)
 {
 	double least = cost->alpha_s >= COST_FAR_S ? COST_FAR_BYTES_PER_S : 0;
+	double bytes = 4 * fmax(cost->alpha_s, WAKE_S) * fmax(1 / cost->beta_s, least);
 
-	return window_at(cost, fmax(1 / cost->beta_s, least));
+	return cost->one_host ? 0 : (size_t)fmin(bytes, COST_WINDOW_MAX);
 }
 
 /* Short enough to overlap additions with transfers. Long enough to keep the overhead of a message

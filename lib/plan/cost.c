@@ -110,24 +110,14 @@ static void run_round(struct cost_total *total, const struct partition *partitio
 	cost_run_stage(total);
 }
 
-/* Ranks beyond the largest power of two send their vector to a partner. */
-static void fold(struct cost_total *total, int group, const int *ranks, int size, int distance)
+/* Ranks beyond the largest power of two send their vector to a partner, or get the sum `back`. */
+static void fold(struct cost_total *total, int group, const int *ranks, int size, int back)
 {
 	int power = cost_doubling_members(size);
 
-	(void)distance;
 	for (int i = power; i < size; i++)
-		cost_add_message(total, group, ranks[i], ranks[i - power], total->env->bytes);
-}
-
-/* These ranks receive the sum from their partner. */
-static void unfold(struct cost_total *total, int group, const int *ranks, int size, int distance)
-{
-	int power = cost_doubling_members(size);
-
-	(void)distance;
-	for (int i = power; i < size; i++)
-		cost_add_message(total, group, ranks[i - power], ranks[i], total->env->bytes);
+		cost_add_message(total, group, ranks[back ? i - power : i],
+				 ranks[back ? i : i - power], total->env->bytes);
 }
 
 static void exchange(struct cost_total *total, int group, const int *ranks, int size, int distance)
@@ -145,12 +135,12 @@ struct cost cost_halving_doubling(const struct cost_env *env, const struct parti
 	int size = cost_largest_group(partition), power = cost_doubling_members(size);
 	double folded = size > power ? env->bytes : 0;
 
-	run_round(&total, partition, fold, 0);
+	run_round(&total, partition, fold, false);
 	for (int distance = power / 2; distance > 0; distance /= 2)
 		run_round(&total, partition, exchange, distance);
 	for (int distance = 1; distance < power; distance *= 2)
 		run_round(&total, partition, exchange, distance);
-	run_round(&total, partition, unfold, 0);
+	run_round(&total, partition, fold, true);
 	return cost_total_end(&total, 2.0 * (power - 1) / power * env->bytes + folded);
 }
 

@@ -34,6 +34,8 @@ enum coll_algorithm cost_choose(const struct cost_measured *measured, int n, dou
 /* Number of successive exchanges in which a step sends its `buckets` of gradients. */
 int cost_batches(const struct cost_env *env, bool compressed, int buckets, double bucket_bytes);
 
+/* Returns `rank`, or 0 if such factors would be no smaller than the matrix. */
+size_t cost_factors_rank(size_t rank, size_t rows, size_t columns);
 /* Adds a tensor of `count` elements; `rows` is 0 unless it is a matrix. */
 void cost_factors_add(struct cost_factors *factors, size_t rank, size_t rows, size_t count);
 /* Returns the time per parameter for which a rank computes, without the coding of messages. */

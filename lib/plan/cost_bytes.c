@@ -221,19 +221,24 @@ static struct cost cost_bytes_run(struct cost_total *total, const struct cost_en
 			      .codec_s = gather_codec_s(&env->codec, n, env->bytes) };
 }
 
+size_t cost_factors_rank(size_t rank, size_t rows, size_t columns)
+{
+	return rank * (rows + columns) < rows * columns ? rank : 0;
+}
+
 void cost_factors_add(struct cost_factors *factors, size_t rank, size_t rows, size_t count)
 {
-	size_t values = rows ? rank * (rows + count / rows) : 0;
+	size_t columns = rows ? count / rows : 0;
 
 	factors->count += (double)count;
-	if (values == 0 || values >= count) {
+	if (cost_factors_rank(rank, rows, columns) == 0) {
 		factors->left += (double)count;
 		return;
 	}
 	factors->left += (double)(rank * rows);
-	factors->right += (double)(values - rank * rows);
+	factors->right += (double)(rank * columns);
 	factors->product_flops += 8 * (double)(rank * count);
-	factors->basis_flops += 2 * (double)(rank * values);
+	factors->basis_flops += 2 * (double)(rank * rank * (rows + columns));
 }
 
 /* The host orthonormalises, at a quarter of the speed of products. A GPU's speed is assumed. */
@@ -290,15 +295,18 @@ struct cost cost_differences(const struct cost_env *env, const struct partition 
 	return cost_opaque(&looking_back, partition, COST_GATHER);
 }
 
-static struct cost cost_messages_across(const struct cost_env *env,
-					const struct partition *partition)
+struct cost cost_across(const struct cost_env *env, const struct partition *partition)
 {
 	int size = cost_largest_group(partition);
-	struct partition rings = cost_across_groups(partition);
-	struct cost_total total = cost_total_new(env, 1, size * partition->groups);
+	struct partition rings;
+	struct cost_total total;
 	struct cost_env of_slice = *env;
 	struct cost cost, own;
 
+	if (env->codec.way == COST_FACTORS)
+		return cost_factors(env, partition, cost_hierarchical);
+	rings = cost_across_groups(partition);
+	total = cost_total_new(env, 1, size * partition->groups);
 	of_slice.bytes /= size;
 	of_slice.codec.bucket_bytes /= size;
 	cost_add_rings(&total, partition, 1, env->bytes);
@@ -312,10 +320,4 @@ static struct cost cost_messages_across(const struct cost_env *env,
 		cost.codec_s =
 			fmax(cost.codec_s, own.codec_s * ceil((double)size / partition->sizes[g]));
 	return cost;
-}
-
-struct cost cost_across(const struct cost_env *env, const struct partition *partition)
-{
-	return env->codec.way == COST_FACTORS ? cost_factors(env, partition, cost_hierarchical)
-					      : cost_messages_across(env, partition);
 }

@@ -27,20 +27,14 @@ struct partition partition_cut(int world, const int *order, int groups)
 	return partition;
 }
 
-/* Cuts an order into the fewest groups of at most `size` ranks, the larger ones first. */
-static struct partition groups_cut(int world, const int *order, int size)
-{
-	return partition_cut(world, order, (world + size - 1) / size);
-}
-
 struct partition partition_blocks(int world, int size)
 {
-	return groups_cut(world, NULL, size);
+	return partition_cut(world, NULL, (world + size - 1) / size);
 }
 
 struct partition partition_flat(int world, const int *order)
 {
-	return groups_cut(world, order, world);
+	return partition_cut(world, order, 1);
 }
 
 static int partition_world(const struct partition *partition)
@@ -64,7 +58,7 @@ void partition_draw(struct partition *partition, uint64_t seed, uint64_t step)
 
 struct partition partition_random(int world, int size, uint64_t seed, uint64_t step)
 {
-	struct partition partition = groups_cut(world, NULL, size);
+	struct partition partition = partition_blocks(world, size);
 
 	partition_draw(&partition, seed, step);
 	return partition;
@@ -158,14 +152,14 @@ static int common_divisor(int a, int b)
 /* Visits places `stride` apart, from `start`, and cuts them into groups. */
 static struct partition strided(int world, const int *order, int size, int stride, int start)
 {
-	SCOPED_FREE int *layout = xcalloc((size_t)world, sizeof(*layout));
+	struct partition partition = partition_blocks(world, size);
 
 	for (int i = 0; i < world; i++) {
 		int place = (int)(((long long)i * stride + start) % world);
 
-		layout[i] = order ? order[place] : place;
+		partition.ranks[i] = order ? order[place] : place;
 	}
-	return groups_cut(world, layout, size);
+	return partition;
 }
 
 static void groups_average(const struct partition *partition, double *x)
@@ -534,24 +528,19 @@ enum {
 	SETTLED = 32 /* steps until they are stationary */
 };
 
-struct walks {
-	double (*x)[WALKS]; /* [world] */
-	int world;
-};
-
 /* Each rank's weights move by an update of variance 1. The draws follow `order`, so that
  * renumbering the ranks changes nothing. */
-static void move_walks(struct walks *walks, const int *order, uint64_t step)
+static void move_walks(double (*x)[WALKS], int world, const int *order, uint64_t step)
 {
-	for (int i = 0; i < walks->world; i++) {
+	for (int i = 0; i < world; i++) {
 		uint64_t signs = draw_u64(&(struct draw){ .stream = step }, (uint64_t)i);
 
 		for (int k = 0; k < WALKS; k++)
-			walks->x[order[i]][k] += 2 * (int)(signs >> k & 1) - 1;
+			x[order[i]][k] += 2 * (int)(signs >> k & 1) - 1;
 	}
 }
 
-static void average_walks(struct walks *walks, const struct partition *partition)
+static void average_walks(double (*x)[WALKS], const struct partition *partition)
 {
 	const int *group = partition->ranks;
 
@@ -560,40 +549,38 @@ static void average_walks(struct walks *walks, const struct partition *partition
 
 		for (int i = 0; i < partition->sizes[g]; i++)
 			for (int k = 0; k < WALKS; k++)
-				mean[k] += walks->x[group[i]][k];
+				mean[k] += x[group[i]][k];
 		for (int k = 0; k < WALKS; k++)
 			mean[k] /= partition->sizes[g];
 		for (int i = 0; i < partition->sizes[g]; i++)
-			memcpy(walks->x[group[i]], mean, sizeof(mean));
+			memcpy(x[group[i]], mean, sizeof(mean));
 	}
 }
 
-static double variance(const struct walks *walks)
+static double variance(double (*x)[WALKS], int world)
 {
 	double all = 0, sum[WALKS] = { 0 }, squares[WALKS] = { 0 };
 
-	for (int rank = 0; rank < walks->world; rank++)
+	for (int rank = 0; rank < world; rank++)
 		for (int k = 0; k < WALKS; k++) {
-			sum[k] += walks->x[rank][k];
-			squares[k] += walks->x[rank][k] * walks->x[rank][k];
+			sum[k] += x[rank][k];
+			squares[k] += x[rank][k] * x[rank][k];
 		}
 	for (int k = 0; k < WALKS; k++)
-		all += squares[k] / walks->world - sum[k] / walks->world * sum[k] / walks->world;
+		all += squares[k] / world - sum[k] / world * sum[k] / world;
 	return fmax(all / WALKS, 0);
 }
 
 double schedule_distance(const struct schedule *schedule)
 {
-	struct walks walks = { .world = schedule->world };
+	SCOPED_FREE double(*x)[WALKS] = xcalloc((size_t)schedule->world, sizeof(*x));
 	int phases = schedule->phases, before = (SETTLED + phases - 1) / phases * phases;
 	double sum = 0;
 
-	walks.x = xcalloc((size_t)schedule->world, sizeof(*walks.x));
 	for (int step = 0; step < before + phases; step++) {
-		move_walks(&walks, schedule->phase[0].ranks, (uint64_t)step);
-		average_walks(&walks, &schedule->phase[step % phases]);
-		sum += step < before ? 0 : variance(&walks);
+		move_walks(x, schedule->world, schedule->phase[0].ranks, (uint64_t)step);
+		average_walks(x, &schedule->phase[step % phases]);
+		sum += step < before ? 0 : variance(x, schedule->world);
 	}
-	free(walks.x);
 	return sqrt(sum / phases);
 }

@@ -124,14 +124,6 @@ static double seconds_of(const struct plan_draft *draft, const struct way *way,
 	return cost.seconds + cost.codec_s;
 }
 
-static double ordered_seconds(const struct plan_draft *draft, const struct way *way,
-			      const struct plan_order *order)
-{
-	struct partition all = { order->ranks, (int[]){ draft->env->world }, 1 };
-
-	return seconds_of(draft, way, &all);
-}
-
 /* Adds the algorithm in its best order. */
 static void add_rounds(struct plan_draft *draft, const struct way *way)
 {
@@ -139,11 +131,12 @@ static void add_rounds(struct plan_draft *draft, const struct way *way)
 	size_t best = ORDER_MAJOR;
 
 	for (size_t o = 0; o < ORDERS; o++) {
+		struct partition all = { draft->orders[o].ranks, (int[]){ draft->env->world }, 1 };
 		double seconds;
 
-		if (!draft->orders[o].ranks)
+		if (!all.ranks)
 			continue;
-		seconds = ordered_seconds(draft, way, &draft->orders[o]);
+		seconds = seconds_of(draft, way, &all);
 		if (seconds < least) {
 			least = seconds;
 			best = o;

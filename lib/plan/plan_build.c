@@ -235,19 +235,15 @@ static double slowness(const struct plan_env *env)
 {
 	const struct links *links = env->links;
 	SCOPED_FREE double *seconds = xcalloc(links->hosts, sizeof(*seconds));
-	double slow = 1;
+	double middle;
 	size_t count = 0;
 	SCOPED_FREE bool *here = hosts_here(env);
 
 	for (size_t h = 0; links->compute_s && h < links->hosts; h++)
 		if (here[h] && links->compute_s[h] > 0)
 			seconds[count++] = links->compute_s[h];
-	if (count > 0) {
-		double middle = numbers_median(seconds, count);
-
-		slow = seconds[count - 1] / middle;
-	}
-	return slow;
+	middle = numbers_median(seconds, count);
+	return count > 0 ? seconds[count - 1] / middle : 1;
 }
 
 static struct cost_codec codec_of(const struct plan_env *env)

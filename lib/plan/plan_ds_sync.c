@@ -32,11 +32,6 @@ static const double LEFT = 0.05;
 /* Maximum log2 by which a distance can shrink: the bits of a float. */
 static const double FLOAT_BITS = 24;
 
-/* Cost of a base phase. */
-struct phase_cost {
-	double comm_s, codec_s;
-};
-
 struct choice {
 	const struct plan_draft *draft;
 	bool compressed;
@@ -47,7 +42,7 @@ struct choice {
 	struct plan_shape *plain, *repeated; /* its slots */
 	struct radix_cost {
 		int stride, radix;
-		struct phase_cost cost;
+		struct cost cost;
 	} * costs;
 	size_t cost_count;
 };
@@ -60,15 +55,15 @@ static struct schedule whole_schedule(const struct choice *choice, const struct 
 
 /* Mean time of a step, given the `costs` of the base phases. */
 static double step_seconds(const struct choice *choice, const struct plan_shape *shape,
-			   const struct phase_cost *costs)
+			   const struct cost *costs)
 {
 	const struct plan_draft *draft = choice->draft;
 	double sum = 0;
 
 	for (int p = 0; p < shape->length; p++) {
-		const struct phase_cost *cost = &costs[shape->sequence[p]];
+		const struct cost *cost = &costs[shape->sequence[p]];
 
-		sum += cost->codec_s + plan_exposed(draft, cost->comm_s, draft->env->ds_overlap);
+		sum += cost->codec_s + plan_exposed(draft, cost->seconds, draft->env->ds_overlap);
 	}
 	return draft->compute_s + sum / shape->length;
 }
@@ -93,7 +88,7 @@ static bool agrees(const struct choice *choice, struct plan_shape *shape)
 }
 
 static void keep_if_better(const struct choice *choice, struct plan_shape *slot,
-			   struct plan_shape *shape, const struct phase_cost *costs)
+			   struct plan_shape *shape, const struct cost *costs)
 {
 	shape->step_s = step_seconds(choice, shape, costs);
 	if ((slot->length == 0 || shape->step_s < slot->step_s * TIE) && agrees(choice, shape))
@@ -115,12 +110,12 @@ static bool allows_repeats(const struct choice *choice)
 }
 
 /* Considers the shape, plain and with repeats, given the `costs` of its base phases. */
-static void consider(struct choice *choice, struct plan_shape shape, const struct phase_cost *costs)
+static void consider(struct choice *choice, struct plan_shape shape, const struct cost *costs)
 {
 	double seconds[SHAPE_SEQUENCE];
 
 	for (int base = 0; base < shape.bases; base++)
-		seconds[base] = costs[base].comm_s + costs[base].codec_s;
+		seconds[base] = costs[base].seconds + costs[base].codec_s;
 	if (shape.kind != SHAPE_RADIX_AND_ALL) {
 		plan_shape_plain(&shape);
 		keep_if_better(choice, choice->plain, &shape, costs);
@@ -130,21 +125,14 @@ static void consider(struct choice *choice, struct plan_shape shape, const struc
 			keep_if_better(choice, choice->repeated, &shape, costs);
 }
 
-static struct cost whole_cost(const struct choice *choice, const struct cost_env *env,
+static struct cost phase_cost(const struct choice *choice, const struct cost_env *env,
 			      const struct partition *phase)
 {
 	return choice->compressed ? cost_differences(env, phase) : cost_auto(env, phase);
 }
 
-static struct phase_cost phase_cost(const struct choice *choice, const struct partition *phase)
-{
-	struct cost cost = whole_cost(choice, &choice->env, phase);
-
-	return (struct phase_cost){ cost.seconds, cost.codec_s };
-}
-
 /* Cost of groups of `radix` ranks `stride` places apart; cached, as factorisations share them. */
-static struct phase_cost radix_cost(struct choice *choice, int stride, int radix)
+static struct cost radix_cost(struct choice *choice, int stride, int radix)
 {
 	int world = choice->env.world, all[3] = { stride, radix, world / stride / radix };
 	SCOPED(schedule_release) struct schedule schedule = { 0 };
@@ -154,13 +142,13 @@ static struct phase_cost radix_cost(struct choice *choice, int stride, int radix
 		if (choice->costs[i].stride == stride && choice->costs[i].radix == radix)
 			return choice->costs[i].cost;
 	schedule = schedule_radix(world, choice->order->ranks, all, 3);
-	found.cost = phase_cost(choice, &schedule.phase[1]);
+	found.cost = phase_cost(choice, &choice->env, &schedule.phase[1]);
 	ARRAY_APPEND(choice->costs, choice->cost_count, found);
 	return found.cost;
 }
 
 /* All ordered factorisations whose first factors are in `shape`. */
-static void factorise(struct choice *choice, struct plan_shape *shape, struct phase_cost *costs,
+static void factorise(struct choice *choice, struct plan_shape *shape, struct cost *costs,
 		      int stride)
 {
 	int left = choice->env.world / stride;
@@ -187,19 +175,19 @@ static void factorise(struct choice *choice, struct plan_shape *shape, struct ph
 }
 
 static void base_costs(const struct choice *choice, const struct plan_shape *shape,
-		       const int *order, struct phase_cost *costs)
+		       const int *order, struct cost *costs)
 {
 	SCOPED(schedule_release)
 	struct schedule bases =
 		plan_shape_bases(shape, choice->env.world, order, &choice->draft->layout.rack);
 
 	for (int p = 0; p < bases.phases; p++)
-		costs[p] = phase_cost(choice, &bases.phase[p]);
+		costs[p] = phase_cost(choice, &choice->env, &bases.phase[p]);
 }
 
 static void consider_bases(struct choice *choice, const struct plan_shape *shape)
 {
-	struct phase_cost costs[SHAPE_SEQUENCE];
+	struct cost costs[SHAPE_SEQUENCE];
 
 	base_costs(choice, shape, choice->order->ranks, costs);
 	consider(choice, *shape, costs);
@@ -241,7 +229,7 @@ static bool is_repeated(const struct plan_draft *draft, size_t order)
 static void consider_order(struct choice *choice, size_t order)
 {
 	bool exact = !is_prime(choice->env.world) && choice->draft->env->consensus_period > 1;
-	struct phase_cost costs[SHAPE_AXES + 1];
+	struct cost costs[SHAPE_AXES + 1];
 
 	choice->order = &choice->draft->orders[order];
 	if (!choice->order->ranks || is_repeated(choice->draft, order))
@@ -280,7 +268,7 @@ static void add_plan(const struct choice *choice, const struct plan_shape *shape
 
 	env.brief = false;
 	for (int p = 0; p < plan.schedule.phases; p++) {
-		struct cost cost = whole_cost(choice, &env, &plan.schedule.phase[p]);
+		struct cost cost = phase_cost(choice, &env, &plan.schedule.phase[p]);
 
 		exposed += plan_exposed(draft, cost.seconds, draft->env->ds_overlap);
 		plan.comm_s += cost.seconds / plan.schedule.phases;
@@ -305,7 +293,7 @@ struct trial {
 static double trial_seconds(void *arg, const int *order)
 {
 	const struct trial *trial = arg;
-	struct phase_cost costs[SHAPE_SEQUENCE];
+	struct cost costs[SHAPE_SEQUENCE];
 
 	base_costs(trial->choice, trial->shape, order, costs);
 	return step_seconds(trial->choice, trial->shape, costs);

@@ -15,16 +15,6 @@ enum {
 	PERIOD = 8,
 };
 
-/* The planner's choice, or its fastest plan for bsp; there always is one. */
-static const struct plan *choose(const struct plan_list *list, bool allreduce)
-{
-	size_t i = 0;
-
-	while (allreduce && list->plans[i].kind > PLAN_HIERARCHICAL)
-		i++;
-	return &list->plans[i];
-}
-
 static int plan_step(double *step_s, const struct plan_scaling *scaling, size_t ranks,
 		     struct error *err)
 {
@@ -35,13 +25,16 @@ static int plan_step(double *step_s, const struct plan_scaling *scaling, size_t 
 				.bytes = scaling->bytes,
 				.compute_s = scaling->compute_s / (double)ranks,
 				.consensus_period = PERIOD };
+	size_t chosen = 0;
 
 	*step_s = scaling->compute_s;
 	if (ranks == 1)
 		return 0;
 	if (plan_build(&list, &env, err) < 0)
 		return -1;
-	*step_s = choose(&list, scaling->allreduce)->step_s;
+	while (scaling->allreduce && list.plans[chosen].kind > PLAN_HIERARCHICAL)
+		chosen++; /* there always is a plan for bsp */
+	*step_s = list.plans[chosen].step_s;
 	return 0;
 }
 
@@ -56,10 +49,9 @@ static void interpolate(double *step_s, size_t from, size_t to)
 
 double *plan_scaling_build(const struct plan_scaling *scaling, size_t most, struct error *err)
 {
-	size_t ranks = scaling->ranks < most ? scaling->ranks : most;
+	size_t ranks = numbers_min(numbers_min(scaling->ranks, most), PLANNED);
 	SCOPED_FREE double *step_s = xcalloc(most + 1, sizeof(*step_s));
 
-	ranks = ranks < PLANNED ? ranks : PLANNED;
 	for (size_t last = 0, i; last < ranks; last = i) {
 		i = numbers_min(last < DENSE ? last + 1 : 2 * last, ranks);
 		if (plan_step(&step_s[i], scaling, i, err) < 0)

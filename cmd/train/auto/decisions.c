@@ -62,16 +62,6 @@ bool decision_keeps_hosts(const struct decision *decision)
 	return differ;
 }
 
-static void describe(const struct decision *decision, struct buf *out)
-{
-	const struct choice *choice = &decision->choice;
-
-	if (decision->diverged || decision->returns)
-		buf_addf(out, "%s (%s)", choice->summary, choice->why);
-	else
-		choice_describe(choice, out);
-}
-
 /* Appends the hosts that train after the decision, as "[a, b]". */
 static void add_kept(const struct decision *decision, struct buf *out)
 {
@@ -149,7 +139,10 @@ static struct json *json_of(const struct decision *decision, bool groups, bool s
 		json_add_bool(json, "diverged", true);
 	if (decision->returns)
 		json_add_bool(json, "returns", true);
-	describe(decision, &text);
+	if (decision->diverged || decision->returns)
+		buf_addf(&text, "%s (%s)", choice.summary, choice.why);
+	else
+		choice_describe(&choice, &text);
 	json_add_text(json, "text", buf_text(&text));
 	choice_flags(&decision->choice, &flags);
 	if (subset || choice.keeps) {
@@ -213,25 +206,28 @@ struct json *decisions_json(const struct decisions *decisions, bool groups)
 	return json;
 }
 
-static int add_read(struct decisions *decisions, const struct choice *choice,
-		    const struct json *json, struct error *err)
+static int add_read(struct decisions *decisions, const struct json *json, uint64_t first_step,
+		    struct error *err)
 {
 	const struct json *hosts = json_get(json, "hosts");
 	const struct decision *last = decisions_last(decisions);
 	struct decision *added;
 	SCOPED_FREE char **names = NULL;
+	SCOPED(choice_release) struct choice choice = { 0 };
 	size_t named = 0;
 
-	if (last && last->choice.step > choice->step)
+	if (choice_from_json(&choice, json, err) < 0)
+		return -1;
+	/* A fallback comes after the checkpoint to which it returns. */
+	if (choice.step + json_get_bool(json, "diverged", false) < first_step)
+		return 0;
+	if (last && last->choice.step > choice.step)
 		return error_set(err, "the decisions are not in the order of their steps");
-	while (json_text(json_at(hosts, named)))
-		named++;
-	if (named != (size_t)choice->world)
+	for (const char *name; (name = json_text(json_at(hosts, named)));)
+		ARRAY_APPEND(names, named, (char *)(uintptr_t)name);
+	if (named != (size_t)choice.world)
 		return error_set(err, "invalid decision: 'hosts' must name the host of each rank");
-	names = xcalloc(named, sizeof(*names));
-	for (size_t rank = 0; rank < named; rank++)
-		names[rank] = (char *)(uintptr_t)json_text(json_at(hosts, rank));
-	added = decisions_add(decisions, choice, names);
+	added = decisions_add(decisions, &choice, names);
 	added->diverged = json_get_bool(json, "diverged", false);
 	added->returns = json_get_bool(json, "returns", false);
 	added->restart_step = json_get_count(json, "restart_step", 0);
@@ -242,19 +238,10 @@ static int add_read(struct decisions *decisions, const struct choice *choice,
 int decisions_read(struct decisions *decisions, const struct json *array, uint64_t first_step,
 		   struct error *err)
 {
-	int status = 0;
-
-	for (size_t i = 0; i < json_size(array) && status == 0; i++) {
-		struct choice choice;
-
-		status = choice_from_json(&choice, json_at(array, i), err);
-		/* A fallback comes after the checkpoint to which it returns. */
-		if (status == 0 &&
-		    choice.step + json_get_bool(json_at(array, i), "diverged", false) >= first_step)
-			status = add_read(decisions, &choice, json_at(array, i), err);
-		choice_release(&choice);
-	}
-	return status;
+	for (size_t i = 0; i < json_size(array); i++)
+		if (add_read(decisions, json_at(array, i), first_step, err) < 0)
+			return -1;
+	return 0;
 }
 
 void decisions_release(struct decisions *decisions)

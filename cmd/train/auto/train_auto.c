@@ -373,24 +373,22 @@ static void auto_recipe(const struct train *train, struct settings *recipe)
 	setting_replace(settings_find(recipe, "compress.scheme"), "none");
 }
 
-static void write_row(const struct train *train, const struct decision *decision)
-{
-	SCOPED_JSON struct json *row = json_object_new(), *json = decision_json(decision, false);
-
-	json_add_text(row, "kind", "decision");
-	for (size_t i = 0; i < json_size(json); i++)
-		json_copy_member(row, json, json_key_at(json, i));
-	json_add_real(row, "time", clock_wall());
-	metrics_write(train->metrics, row);
-}
-
 /* Adds the new decisions to the open metrics. */
 static void write_rows(struct train *train)
 {
 	struct train_auto *state = train_auto_of(train);
 
-	while (state->written < state->decisions.count)
-		write_row(train, &state->decisions.entries[state->written++]);
+	while (state->written < state->decisions.count) {
+		const struct decision *next = &state->decisions.entries[state->written++];
+		SCOPED_JSON struct json *row = json_object_new(),
+					*json = decision_json(next, false);
+
+		json_add_text(row, "kind", "decision");
+		for (size_t i = 0; i < json_size(json); i++)
+			json_copy_member(row, json, json_key_at(json, i));
+		json_add_real(row, "time", clock_wall());
+		metrics_write(train->metrics, row);
+	}
 }
 
 static void auto_watch(struct train *train, struct progress_env *env)
@@ -524,9 +522,9 @@ static void name_racks(struct train *train, struct links *reported, struct choic
 static int take_reported(struct train *train, const struct json *json, struct choice *choice,
 			 struct error *err)
 {
-	struct links *links = &train->plan.rank_plan.links, reported;
+	struct links *links = &train->plan.rank_plan.links;
+	SCOPED(links_release) struct links reported = { 0 };
 	struct error failure;
-	int status;
 
 	if (!json)
 		return error_set(err, "its links are missing");
@@ -535,9 +533,7 @@ static int take_reported(struct train *train, const struct json *json, struct ch
 	name_racks(train, &reported, choice);
 	if (!train->load->job.params.emulate && !train->is_adopted && has_changed(links, &reported))
 		links_cache_store(&reported, &train->hosts, LINKS_BRIEF);
-	status = network_take_rates(links, &reported, err);
-	links_release(&reported);
-	if (status < 0)
+	if (network_take_rates(links, &reported, err) < 0)
 		return -1;
 	links_release(&train_auto_of(train)->known);
 	links_copy(&train_auto_of(train)->known, links);
@@ -634,9 +630,8 @@ static bool grow_back(struct train *train, const struct error *why)
 		 why->text);
 	train_subset_store(&train->subset, decision->hosts, NULL, (size_t)decision->choice.world);
 	train_subset_apply(&train->subset);
-	while (decisions_last(&state->decisions) != decision)
+	while (decision < state->decisions.entries + state->decisions.count)
 		decisions_remove(&state->decisions, decisions_last(&state->decisions));
-	decisions_remove(&state->decisions, decision);
 	state->stays = state->replans = true;
 	return true;
 }
