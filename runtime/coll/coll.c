@@ -224,17 +224,6 @@ static int coll_tree(const struct coll_call *call, float *x, size_t count, struc
 	return -1;
 }
 
-/* Broadcasts along the tree that is fastest for `length` bytes. */
-static int coll_tree_broadcast(const struct coll_call *call, int root_index, void *bytes,
-			       size_t length, struct error *err)
-{
-	const struct group *group = call->group;
-	int fanout =
-		coll_cost_fanout(coll_cost_of(group), group->count, length, coll_segment(group));
-
-	return pass_down(call, complete_node(group, root_index, fanout), bytes, length, err);
-}
-
 int coll_allreduce(struct net *net, const struct group *group, enum coll_algorithm algorithm,
 		   float *x, size_t count, struct error *err)
 {
@@ -294,12 +283,14 @@ int coll_broadcast(struct net *net, const struct group *group, int root_index, v
 		   size_t length, struct error *err)
 {
 	struct coll_call call = { .net = net, .group = group, .kind = COLL_BROADCAST };
+	int fanout;
 
 	if (group->count == 1 || length == 0)
 		return 0;
 	if (coll_channel_serves(net, group))
 		return coll_shared_broadcast(net, group, root_index, bytes, length, err);
-	return coll_tree_broadcast(&call, root_index, bytes, length, err);
+	fanout = coll_cost_fanout(coll_cost_of(group), group->count, length, coll_segment(group));
+	return pass_down(&call, complete_node(group, root_index, fanout), bytes, length, err);
 }
 
 int coll_broadcast_buf(struct net *net, const struct group *group, int root_index,

@@ -88,15 +88,6 @@ static bool is_taken(const struct pieces *pieces, int piece, size_t first, int r
 	return false;
 }
 
-static int first_free_round(const struct pieces *pieces, int piece, size_t first)
-{
-	int round = 0;
-
-	while (is_taken(pieces, piece, first, round))
-		round++;
-	return round;
-}
-
 static struct pieces cut_pieces(const struct partition *parts, int world, size_t count)
 {
 	struct pieces pieces = { .elements = count,
@@ -105,8 +96,10 @@ static struct pieces cut_pieces(const struct partition *parts, int world, size_t
 
 	find_borders(&pieces, parts, count);
 	for (int i = 0; i < pieces.count; i++) {
-		pieces.rounds[i] =
-			first_free_round(&pieces, i, overlap_start(&pieces, parts, count, i));
+		size_t first = overlap_start(&pieces, parts, count, i);
+
+		while (is_taken(&pieces, i, first, pieces.rounds[i]))
+			pieces.rounds[i]++;
 		if (pieces.rounds[i] >= pieces.round_count)
 			pieces.round_count = pieces.rounds[i] + 1;
 	}

@@ -14,6 +14,7 @@
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_flow.h"
 #include "runtime/coll/sparse_vector.h"
+#include "runtime/compress/core/sparse.h"
 #include "runtime/transport/transport.h"
 
 enum {
@@ -116,7 +117,7 @@ static void pack(struct packet *packet, const struct sparse_vector *vector, stru
 		      sparse_vector_find(vector, part.start);
 	size_t body;
 
-	reserve(packet, HEAD + sparse_vector_bound(most, part.space));
+	reserve(packet, HEAD + sparse_bound(most, part.space));
 	body = sparse_vector_pack(vector, &part, &packet->count, packet->bytes + HEAD);
 	packet->length = HEAD + body;
 	put_u32(packet->bytes, packet->count);
@@ -177,7 +178,7 @@ static int read_head(struct trade *trade, size_t received, struct error *err)
 			trade->peer, received);
 	count = bytes_integer(trade->in.bytes, sizeof(uint32_t), false);
 	indices = bytes_integer(trade->in.bytes + HEAD / 2, sizeof(uint32_t), false);
-	if (count > space || count * sizeof(float) + indices > sparse_vector_bound(count, space))
+	if (count > space || count * sizeof(float) + indices > sparse_bound(count, space))
 		return error_peer(err,
 				  "rank %d sent an invalid sparse message with %zu of %zu elements "
 				  "and %zu index bytes (protocol error)",
@@ -206,17 +207,6 @@ static int receive_rest(struct traffic *traffic, struct trade *trade, struct err
 	return 0;
 }
 
-/* Completes all requests in flight: their memory is reused, or freed. */
-static int coll_sparse_give_up(struct traffic *traffic, struct trade *trades, int count,
-			       struct error *err)
-{
-	net_revoke(traffic->call.net, err->text);
-	for (int i = 0; i < count; i++)
-		for (int which = 0; which < REQUESTS; which++)
-			coll_sparse_finish(traffic, &trades[i], which, IGNORE_ERROR);
-	return -1;
-}
-
 /* Exchanges with all peers at the same time. */
 static int trade_all(struct traffic *traffic, struct trade *trades, int count, struct error *err)
 {
@@ -234,7 +224,13 @@ static int trade_all(struct traffic *traffic, struct trade *trades, int count, s
 	for (int i = 0; i < count && status == 0; i++)
 		for (int which = 0; which < REQUESTS && status == 0; which++)
 			status = coll_sparse_finish(traffic, &trades[i], which, err);
-	return status < 0 ? coll_sparse_give_up(traffic, trades, count, err) : 0;
+	if (status == 0)
+		return 0;
+	net_revoke(traffic->call.net, err->text);
+	for (int i = 0; i < count; i++) /* the memory of requests in flight is reused, or freed */
+		for (int which = 0; which < REQUESTS; which++)
+			coll_sparse_finish(traffic, &trades[i], which, IGNORE_ERROR);
+	return -1;
 }
 
 /* Exchanges with the member at `index`: sends the whole vector, or receives one. */

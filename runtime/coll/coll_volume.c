@@ -26,25 +26,6 @@ static uint64_t to_others(const struct group *group, uint64_t bytes)
 	return (uint64_t)(group->count - 1) * bytes;
 }
 
-/* The reduce-scatter sends all slices except this rank's own, the allgather all except the next
- * one's. */
-static uint64_t coll_volume_ring(const struct group *group, size_t count)
-{
-	return 2 * bytes_of(count) - slice_bytes(group, count, 0) - slice_bytes(group, count, 1);
-}
-
-static uint64_t direct(const struct group *group, size_t count)
-{
-	uint64_t own = slice_bytes(group, count, 0);
-
-	return bytes_of(count) - own + to_others(group, own);
-}
-
-static uint64_t flat(const struct group *group, size_t count)
-{
-	return to_others(group, bytes_of(count));
-}
-
 /* Each step sends one half, and keeps the other one for the next step; then they are sent back. */
 static uint64_t halving_doubling(const struct group *group, size_t count)
 {
@@ -77,26 +58,27 @@ static uint64_t tree(const struct group *group, size_t count)
 uint64_t coll_allreduce_volume(const struct net *net, const struct group *group,
 			       enum coll_algorithm algorithm, size_t count)
 {
-	static uint64_t (*const volume[])(const struct group *, size_t) = {
-		[COLL_RING] = coll_volume_ring,
-		[COLL_HALVING_DOUBLING] = halving_doubling,
-		[COLL_TREE] = tree,
-		[COLL_DIRECT] = direct,
-		[COLL_FLAT] = flat,
-	};
 	const struct coll_cost *cost = coll_cost_of(group);
 
 	if (group->count == 1 || count == 0)
 		return 0;
 	if (algorithm == COLL_HIERARCHICAL && group->parts)
 		return coll_hierarchical_volume(net, group, count);
-	if (algorithm == COLL_HIERARCHICAL)
-		algorithm = COLL_RING;
 	if (algorithm == COLL_AUTO && coll_channel_serves(net, group))
 		algorithm = coll_shared_is_flat(count) ? COLL_FLAT : COLL_DIRECT;
 	if (algorithm == COLL_AUTO)
 		algorithm = coll_cost_best(cost, group->count, bytes_of(count));
-	return volume[algorithm](group, count);
+	switch (algorithm) {
+	case COLL_HALVING_DOUBLING: return halving_doubling(group, count);
+	case COLL_TREE: return tree(group, count);
+	case COLL_FLAT: return to_others(group, bytes_of(count));
+	case COLL_DIRECT:
+		return coll_reduce_scatter_volume(group, count) +
+		       to_others(group, slice_bytes(group, count, 0));
+	default: /* a ring, whose allgather sends all slices except the next rank's */
+		return coll_reduce_scatter_volume(group, count) + bytes_of(count) -
+		       slice_bytes(group, count, 1);
+	}
 }
 
 uint64_t coll_reduce_scatter_volume(const struct group *group, size_t count)

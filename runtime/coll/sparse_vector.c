@@ -154,11 +154,6 @@ void sparse_vector_cut(struct sparse_vector *cut, const struct sparse_vector *ve
 		cut->indices[k] = vector->indices[from + k] - (uint32_t)part->start;
 }
 
-size_t sparse_vector_bound(size_t count, size_t space)
-{
-	return sparse_bound(count, space);
-}
-
 size_t sparse_vector_pack(const struct sparse_vector *vector, const struct sparse_part *part,
 			  size_t *count, unsigned char *out)
 {

@@ -53,8 +53,6 @@ struct sparse_part {
 /* Copies the coordinates of `part` to `cut`, with indices relative to the part's start. */
 void sparse_vector_cut(struct sparse_vector *cut, const struct sparse_vector *vector,
 		       const struct sparse_part *part);
-/* Returns the maximum packed size of `count` pairs, in bytes. */
-size_t sparse_vector_bound(size_t count, size_t space);
 /* Writes the part's pairs, sets their number, and returns their length in bytes. */
 size_t sparse_vector_pack(const struct sparse_vector *vector, const struct sparse_part *part,
 			  size_t *count, unsigned char *out);

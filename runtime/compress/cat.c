@@ -131,15 +131,6 @@ static size_t cat_bound(const void *params, size_t count)
 	return sizeof(float) + sparse_bound_upto(count, count);
 }
 
-static struct cutoff cat_choose(const struct cat_params *cat, const struct compress_input *input,
-				unsigned char *out)
-{
-	struct cutoff_rule rule = rule_of(cat, input);
-	uint32_t *scratch = (void *)(out + -(uintptr_t)out % sizeof(*scratch));
-
-	return cutoff_choose(&rule, input->x, input->count, scratch);
-}
-
 /* One magnitude, the mean, which gives the step its proper length; signs; indices. */
 static size_t encode_signs(const struct compress_input *input, const struct cutoff *cutoff,
 			   unsigned char *out)
@@ -209,7 +200,9 @@ static size_t encode_drawn(const struct cat_params *cat, const struct compress_i
 static size_t encode_largest(const struct cat_params *cat, const struct compress_input *input,
 			     unsigned char *out)
 {
-	struct cutoff cutoff = cat_choose(cat, input, out);
+	struct cutoff_rule rule = rule_of(cat, input);
+	uint32_t *scratch = (void *)(out + -(uintptr_t)out % sizeof(*scratch));
+	struct cutoff cutoff = cutoff_choose(&rule, input->x, input->count, scratch);
 	unsigned char *body = out + SPARSE_HEADER;
 
 	if (cutoff.dense)
@@ -284,7 +277,7 @@ static int cat_decode(const void *params, const unsigned char *bytes, size_t len
 	const unsigned char *body = bytes + SPARSE_HEADER;
 	size_t chosen;
 
-	if (sparse_get_header(bytes, length, &chosen, err) < 0)
+	if (sparse_get_header(bytes, length, SIZE_MAX, &chosen, err) < 0)
 		return -1;
 	length -= SPARSE_HEADER;
 	if (cat->variant == SPARSIFY_QUANTISE && chosen != dense && chosen > 0)

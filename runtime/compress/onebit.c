@@ -24,25 +24,19 @@ static struct sign_blocks blocks_of(const void *params)
 
 static size_t onebit_bound(const void *params, size_t count)
 {
-	struct sign_blocks blocks = blocks_of(params);
-
-	return sign_blocks_bound(&blocks, count);
+	return sign_blocks_bound(blocks_of(params), count);
 }
 
 static size_t onebit_encode(const void *params, const struct compress_input *input,
 			    unsigned char *out)
 {
-	struct sign_blocks blocks = blocks_of(params);
-
-	return sign_blocks_encode(&blocks, input->x, input->count, out);
+	return sign_blocks_encode(blocks_of(params), input->x, input->count, out);
 }
 
 static int onebit_decode_add(const void *params, const unsigned char *bytes, size_t length,
 			     float scale, float *y, size_t count, struct error *err)
 {
-	struct sign_blocks blocks = blocks_of(params);
-
-	return sign_blocks_decode_add(&blocks, bytes, length, scale, y, count, err);
+	return sign_blocks_decode_add(blocks_of(params), bytes, length, scale, y, count, err);
 }
 
 const struct compressor compress_onebit = {

@@ -5,6 +5,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/config/opt.h"
+#include "lib/plan/cost.h"
 
 enum { LEAST_BITS = 2, MOST_BITS = 8, FLOAT_BITS = 32, LEAST_RANK = 8 };
 
@@ -21,12 +22,11 @@ static const struct opt options[] = {
 	{ 0 },
 };
 
-/* 0, uncompressed, where factors would not be smaller; so a rank is less than both sides. */
 static size_t powersgd_rank_of(const void *params, size_t rows, size_t columns)
 {
 	const struct powersgd_params *powersgd = params;
 
-	return powersgd->rank * (rows + columns) < rows * columns ? powersgd->rank : 0;
+	return cost_factors_rank(powersgd->rank, rows, columns);
 }
 
 static size_t powersgd_width(const void *params)

@@ -49,11 +49,6 @@ static size_t pick(const struct rng *rng, size_t k, struct interval interval)
 	return interval.start + rng_below(rng, k, interval.length);
 }
 
-static struct rng rng_of(uint64_t seed)
-{
-	return (struct rng){ .seed = seed, .stream = RNG_COMPRESS };
-}
-
 static size_t randk_bound(const void *params, size_t count)
 {
 	return HEADER + randk_chosen_of(params, count) * sizeof(float);
@@ -64,10 +59,9 @@ static size_t randk_encode(const void *params, const struct compress_input *inpu
 {
 	const struct randk_params *randk = params;
 	size_t chosen = randk_chosen_of(params, input->count);
-	uint64_t seed = rng_u64(&input->rng, input->first);
-	struct rng rng = rng_of(seed);
+	struct rng rng = { .seed = rng_u64(&input->rng, input->first), .stream = RNG_COMPRESS };
 
-	memcpy(out, &seed, HEADER);
+	memcpy(out, &rng.seed, HEADER);
 	for (size_t k = 0; k < chosen; k++) {
 		struct interval interval = interval_of(k, chosen, input->count);
 		float factor = randk->unbiased ? (float)interval.length : 1;
@@ -78,46 +72,27 @@ static size_t randk_encode(const void *params, const struct compress_input *inpu
 	return randk_bound(params, input->count);
 }
 
-/* Reader of a payload, from the first interval to the last. */
-struct reader {
-	const unsigned char *values;
-	struct rng rng;
-	size_t next, chosen, count;
-};
-
-static int open_payload(struct reader *reader, const void *params, const unsigned char *bytes,
-			size_t length, size_t count, struct error *err)
+/* Reads the value of interval k from a payload, and returns its index. */
+static size_t read_pair(const unsigned char *bytes, size_t k, size_t chosen, size_t count,
+			float *value)
 {
-	uint64_t seed;
+	struct rng rng = { .stream = RNG_COMPRESS };
 
-	if (codes_check_length(length, randk_bound(params, count), err) < 0)
-		return -1;
-	memcpy(&seed, bytes, HEADER);
-	*reader = (struct reader){ .values = bytes + HEADER,
-				   .rng = rng_of(seed),
-				   .chosen = randk_chosen_of(params, count),
-				   .count = count };
-	return 0;
-}
-
-static size_t randk_read_pair(struct reader *reader, float *value)
-{
-	size_t k = reader->next++;
-
-	memcpy(value, reader->values + k * sizeof(*value), sizeof(*value));
-	return pick(&reader->rng, k, interval_of(k, reader->chosen, reader->count));
+	memcpy(&rng.seed, bytes, HEADER);
+	memcpy(value, bytes + HEADER + k * sizeof(*value), sizeof(*value));
+	return pick(&rng, k, interval_of(k, chosen, count));
 }
 
 static int randk_decode_add(const void *params, const unsigned char *bytes, size_t length,
 			    float scale, float *y, size_t count, struct error *err)
 {
-	struct reader reader;
+	size_t chosen = randk_chosen_of(params, count);
 
-	if (open_payload(&reader, params, bytes, length, count, err) < 0)
+	if (codes_check_length(length, randk_bound(params, count), err) < 0)
 		return -1;
-	while (reader.next < reader.chosen) {
+	for (size_t k = 0; k < chosen; k++) {
 		float value;
-		size_t i = randk_read_pair(&reader, &value);
+		size_t i = read_pair(bytes, k, chosen, count, &value);
 
 		y[i] += scale * value;
 	}
@@ -127,13 +102,14 @@ static int randk_decode_add(const void *params, const unsigned char *bytes, size
 static int randk_pairs(const void *params, const unsigned char *bytes, size_t length, size_t first,
 		       size_t count, struct compress_pairs *pairs, struct error *err)
 {
-	struct reader reader;
+	size_t chosen = randk_chosen_of(params, count);
 
-	if (open_payload(&reader, params, bytes, length, count, err) < 0)
+	if (codes_check_length(length, randk_bound(params, count), err) < 0)
 		return -1;
-	for (size_t k = 0; k < reader.chosen; k++)
-		pairs->indices[k] = (uint32_t)(first + randk_read_pair(&reader, &pairs->values[k]));
-	pairs->count = reader.chosen;
+	for (size_t k = 0; k < chosen; k++)
+		pairs->indices[k] =
+			(uint32_t)(first + read_pair(bytes, k, chosen, count, &pairs->values[k]));
+	pairs->count = chosen;
 	return 0;
 }
 

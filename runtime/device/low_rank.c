@@ -103,29 +103,18 @@ void low_rank_expand(float *x, const float *left, const float *right, size_t ran
 	}
 }
 
-void low_rank_left(float *left, const float *right, const float *x, size_t rank, size_t rows,
-		   size_t columns)
+void low_rank_project(struct thread_pool *pool, enum low_rank_side side, float *out,
+		      const float *other, const float *x, size_t rank, size_t rows, size_t columns)
 {
-	struct cpu_gemm product = { .tb = true,
-				    .m = rank,
-				    .n = rows,
-				    .k = columns,
-				    .a = right,
-				    .b = x,
-				    .c = left,
-				    .alike = true };
-
-	cpu_gemm(&product);
-}
-
-void low_rank_right(float *right, const float *left, const float *x, size_t rank, size_t rows,
-		    size_t columns)
-{
-	struct cpu_gemm product = {
-		.m = rank, .n = columns, .k = rows, .a = left, .b = x, .c = right, .alike = true
-	};
-
-	cpu_gemm(&product);
+	cpu_gemm(&(struct cpu_gemm){ .tb = side == LOW_RANK_LEFT,
+				     .m = rank,
+				     .n = side == LOW_RANK_LEFT ? rows : columns,
+				     .k = side == LOW_RANK_LEFT ? columns : rows,
+				     .a = other,
+				     .b = x,
+				     .c = out,
+				     .pool = pool,
+				     .alike = true });
 }
 
 void low_rank_subtract(float *x, const float *left, const float *right, size_t rank, size_t rows,

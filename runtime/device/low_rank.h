@@ -8,6 +8,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+struct thread_pool;
+
 /* Orthonormalises the columns by modified Gram-Schmidt. A column that is
  * numerically in the span of the previous columns becomes 0. */
 void low_rank_orthonormalise(float *columns, size_t rank, size_t length);
@@ -31,12 +33,11 @@ void low_rank_shorten(float *x, size_t rank, size_t length);
 void low_rank_expand(float *x, const float *left, const float *right, size_t rank, size_t rows,
 		     size_t columns);
 
-/* left[rank][rows] = right x^T, and right[rank][columns] = left x; both read x[rows][columns] row
- * by row. Rounding differs between CPUs. */
-void low_rank_left(float *left, const float *right, const float *x, size_t rank, size_t rows,
-		   size_t columns);
-void low_rank_right(float *right, const float *left, const float *x, size_t rank, size_t rows,
-		    size_t columns);
+/* Computes one factor of x[rows][columns] from the other: left[rank][rows] = right x^T, or
+ * right[rank][columns] = left x. Rounding differs between CPUs. `pool` may be NULL. */
+enum low_rank_side { LOW_RANK_LEFT, LOW_RANK_RIGHT };
+void low_rank_project(struct thread_pool *pool, enum low_rank_side side, float *out,
+		      const float *other, const float *x, size_t rank, size_t rows, size_t columns);
 /* Subtracts the result of low_rank_expand from x. Rounding differs between CPUs. */
 void low_rank_subtract(float *x, const float *left, const float *right, size_t rank, size_t rows,
 		       size_t columns);

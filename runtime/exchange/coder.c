@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/base/slice.h"
 #include "lib/config/registry.h"
@@ -57,6 +58,7 @@ static void make_schemes(struct coder *coder)
 {
 	const struct compress_rules *rules = coder->env.rules;
 	size_t at = 0, steps = coder->env.steps;
+	SCOPED_BUF struct buf note = { 0 }; /* the orchestrator logs the same text */
 
 	coder->scheme_count = FIRST_RULE + (rules ? rules->count : 0);
 	coder->schemes = xcalloc(coder->scheme_count, sizeof(*coder->schemes));
@@ -77,17 +79,8 @@ static void make_schemes(struct coder *coder)
 
 		coder->schemes[i].state = count ? coder->states + at : NULL;
 		at += count;
-	}
-}
-
-static void derive_schemes(struct coder *coder)
-{
-	SCOPED_BUF struct buf note = { 0 }; /* the orchestrator logs the same text */
-
-	coder->link = compress_network_link(&coder->env.network, coder->env.rank);
-	for (size_t i = 0; i < coder->scheme_count; i++) {
 		scheme_derive(&coder->schemes[i], &coder->env.network, coder->env.rank, &note);
-		coder->uneven = coder->uneven || coder->schemes[i].uneven;
+		coder->uneven |= coder->schemes[i].uneven;
 	}
 }
 
@@ -129,7 +122,7 @@ struct coder *coder_new(const struct coder_env *env)
 		coder->env.span_count = 1;
 	}
 	make_schemes(coder);
-	derive_schemes(coder);
+	coder->link = compress_network_link(&env->network, env->rank);
 	coder->scheme_of = xcalloc(coder->env.span_count, sizeof(struct scheme *));
 	coder->spans = xcalloc(coder->env.span_count, sizeof(*coder->spans));
 	for (size_t i = 0; i < coder->env.span_count; i++)
@@ -163,37 +156,28 @@ void coder_offload(struct coder *coder, unsigned char *encoded)
 	coder->encoded = encoded;
 }
 
-/* The part of a span within block[offset .. offset + count). */
-static size_t overlap(const struct coder_span *span, size_t offset, size_t count, size_t *length)
-{
-	size_t start = span->offset > offset ? span->offset : offset;
-	size_t span_end = span->offset + span->count, end = offset + count;
-
-	end = span_end < end ? span_end : end;
-	*length = end > start ? end - start : 0;
-	return start;
-}
-
 bool coder_next(const struct coder *coder, size_t offset, size_t count, size_t *span,
 		struct coder_piece *piece)
 {
-	for (; *span < coder->span_count; ++*span) {
+	while (*span < coder->span_count) {
 		const struct scheme *scheme = coder->scheme_of[*span];
+		const struct coder_span *at = &coder->spans[(*span)++];
+		size_t start = at->offset > offset ? at->offset : offset;
+		size_t end = numbers_min(at->offset + at->count, offset + count);
 
-		piece->span = &coder->spans[*span];
-		piece->offset = overlap(piece->span, offset, count, &piece->count);
-		piece->compressor = scheme->compressor;
-		piece->params = scheme->params;
-		piece->vote = scheme->vote;
-		if (piece->count) {
-			piece->padded = piece->span->padded + (piece->offset - piece->span->offset);
-			piece->encoded = coder->encoded && !piece->span->exact
-						 ? coder->encoded + levels_length(piece->params,
-										  piece->padded)
-						 : NULL;
-			++*span;
-			return true;
-		}
+		if (end <= start)
+			continue;
+		*piece = (struct coder_piece){ .span = at,
+					       .offset = start,
+					       .count = end - start,
+					       .compressor = scheme->compressor,
+					       .params = scheme->params,
+					       .vote = scheme->vote,
+					       .padded = at->padded + (start - at->offset) };
+		if (coder->encoded && !at->exact)
+			piece->encoded =
+				coder->encoded + levels_length(piece->params, piece->padded);
+		return true;
 	}
 	return false;
 }
@@ -238,26 +222,24 @@ static void begin_step(struct coder *coder, size_t step)
 void coder_begin(struct coder *coder, size_t step, double scale, size_t offset, const float *x,
 		 size_t count)
 {
-	begin_step(coder, step);
-	for (size_t i = 0; coder->states && i < coder->span_count; i++) {
-		size_t length, start = overlap(&coder->spans[i], offset, count, &length);
+	struct coder_piece piece;
 
-		if (length && coder->scheme_of[i]->state)
-			moments_add(&coder->scheme_of[i]->moments, scale, x + (start - offset),
-				    length);
-	}
+	begin_step(coder, step);
+	for (size_t span = 0; coder->states && coder_next(coder, offset, count, &span, &piece);)
+		if (coder->scheme_of[span - 1]->state)
+			moments_add(&coder->scheme_of[span - 1]->moments, scale,
+				    x + (piece.offset - offset), piece.count);
 }
 
 void coder_end(struct coder *coder, int ranks, double scale, size_t offset, const float *x,
 	       size_t count)
 {
-	for (size_t i = 0; coder->states && i < coder->span_count; i++) {
-		size_t length, start = overlap(&coder->spans[i], offset, count, &length);
+	struct coder_piece piece;
 
-		if (length && coder->scheme_of[i]->state)
-			moments_add_mean(&coder->scheme_of[i]->moments, ranks, scale,
-					 x + (start - offset), length);
-	}
+	for (size_t span = 0; coder->states && coder_next(coder, offset, count, &span, &piece);)
+		if (coder->scheme_of[span - 1]->state)
+			moments_add_mean(&coder->scheme_of[span - 1]->moments, ranks, scale,
+					 x + (piece.offset - offset), piece.count);
 }
 
 static double epsilon_of(const struct coder *coder)

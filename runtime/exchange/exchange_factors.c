@@ -68,23 +68,33 @@ static void exchange_factors_draw(const struct factors *factors, size_t offset, 
 		x[i] = (float)rng_normal(&rng, first + i);
 }
 
-static void draw_starts(struct factors *factors, const struct exchange *exchange)
+/* Normalises the columns of a term's start. A zero column is drawn, as it would stay zero. */
+static void renew_start(const struct factors *factors, const struct term *term, size_t step)
 {
-	struct coder_piece piece;
-	size_t span = 0;
-
-	factors->start = xaligned(factors->start_count * sizeof(*factors->start));
-	while (coder_next(exchange->coder, 0, exchange->env.count, &span, &piece)) {
-		size_t rank = scaled_factors_has(exchange->scaled, &piece)
-				      ? 0
-				      : exchange_factors_rank(&piece);
-		size_t columns = rank ? piece.count / piece.span->rows : 0;
-		float *start = factors->start + factors->start_of[span - 1];
-
-		exchange_factors_draw(factors, piece.offset, 0, 0, start, rank * columns);
-		for (size_t k = 0; k < rank; k++)
-			low_rank_normalise(start + k * columns, columns);
+	for (size_t at = 0; at < term->rank * term->columns; at += term->columns) {
+		if (low_rank_normalise(term->start + at, term->columns))
+			continue;
+		exchange_factors_draw(factors, term->piece.offset, step, at, term->start + at,
+				      term->columns);
+		low_rank_normalise(term->start + at, term->columns);
 	}
+}
+
+/* Returns the shape and the start of a piece, which belongs to the span with that index. */
+static struct term term_of(const struct factors *factors, const struct exchange *exchange,
+			   const struct coder_piece *piece, size_t span)
+{
+	struct term term = { .piece = *piece };
+
+	if (!scaled_factors_has(exchange->scaled, piece))
+		term.rank = exchange_factors_rank(piece);
+	if (term.rank) {
+		term.rows = piece->span->rows;
+		term.columns = piece->count / term.rows;
+	}
+	if (factors->start)
+		term.start = factors->start + factors->start_of[span];
+	return term;
 }
 
 struct factors *exchange_factors_new(const struct exchange *exchange)
@@ -97,21 +107,24 @@ struct factors *exchange_factors_new(const struct exchange *exchange)
 	factors->seed = exchange->env.coder.seed;
 	factors->start_of = xcalloc(count, sizeof(*factors->start_of));
 	while (coder_next(exchange->coder, 0, exchange->env.count, &span, &piece)) {
-		size_t rank = scaled_factors_has(exchange->scaled, &piece)
-				      ? 0
-				      : exchange_factors_rank(&piece);
+		struct term term = term_of(factors, exchange, &piece, span - 1);
 
 		some = some || piece.compressor->payload == PAYLOAD_FACTORS;
 		factors->start_of[span - 1] = factors->start_count;
-		if (rank)
-			factors->start_count += rank * (piece.count / piece.span->rows);
+		factors->start_count += term.rank * term.columns;
 	}
 	if (!some) {
 		exchange_factors_free(factors);
 		return NULL;
 	}
-	if (!exchange->env.differences)
-		draw_starts(factors, exchange);
+	if (exchange->env.differences)
+		return factors;
+	factors->start = xaligned(factors->start_count * sizeof(*factors->start));
+	for (span = 0; coder_next(exchange->coder, 0, exchange->env.count, &span, &piece);) {
+		struct term term = term_of(factors, exchange, &piece, span - 1);
+
+		renew_start(factors, &term, 0);
+	}
 	return factors;
 }
 
@@ -194,19 +207,12 @@ static void collect(struct factors *factors, const struct exchange *exchange,
 	size_t span = 0;
 
 	while (coder_next(exchange->coder, vector->offset, vector->count, &span, &piece)) {
-		struct term term = { .piece = piece,
-				     .vector = index,
-				     .rank = exchange_factors_rank(&piece),
-				     .x = vector->x + (piece.offset - vector->offset) };
+		struct term term = term_of(factors, exchange, &piece, span - 1);
 
 		if (is_opaque(&piece) || scaled_factors_has(exchange->scaled, &piece))
 			continue;
-		if (term.rank) {
-			term.rows = piece.span->rows;
-			term.columns = piece.count / term.rows;
-		}
-		if (factors->start)
-			term.start = factors->start + factors->start_of[span - 1];
+		term.vector = index;
+		term.x = vector->x + (piece.offset - vector->offset);
 		factors->lefts += left_count(&term);
 		factors->rights += term.rank * term.columns;
 		ARRAY_APPEND(factors->terms, factors->count, term);
@@ -219,10 +225,12 @@ static void start_cold(const struct factors *factors, const struct term *term, s
 {
 	exchange_factors_draw(factors, term->piece.offset, step, 0, term->left,
 			      term->rank * term->rows);
-	low_rank_right(term->own, term->left, term->due, term->rank, term->rows, term->columns);
+	low_rank_project(NULL, LOW_RANK_RIGHT, term->own, term->left, term->due, term->rank,
+			 term->rows, term->columns);
 	for (size_t k = 0; k < term->rank; k++)
 		low_rank_normalise(term->own + k * term->columns, term->columns);
-	low_rank_left(term->left, term->own, term->due, term->rank, term->rows, term->columns);
+	low_rank_project(NULL, LOW_RANK_LEFT, term->left, term->own, term->due, term->rank,
+			 term->rows, term->columns);
 }
 
 static int exchange_factors_begin(struct exchange *exchange, size_t step, bool cold,
@@ -244,8 +252,8 @@ static int exchange_factors_begin(struct exchange *exchange, size_t step, bool c
 		else if (cold)
 			start_cold(factors, term, step);
 		else /* P = M Q, with the previous step's Q */
-			low_rank_left(term->left, term->start, term->due, term->rank, term->rows,
-				      term->columns);
+			low_rank_project(NULL, LOW_RANK_LEFT, term->left, term->start, term->due,
+					 term->rank, term->rows, term->columns);
 	}
 	return 0;
 }
@@ -287,8 +295,8 @@ static int exchange_factors_add_up(struct exchange *exchange, const struct group
 
 		low_rank_orthonormalise(term->left, term->rank, term->rows);
 		if (term->rank)
-			low_rank_right(term->own, term->left, term->due, term->rank, term->rows,
-				       term->columns);
+			low_rank_project(NULL, LOW_RANK_RIGHT, term->own, term->left, term->due,
+					 term->rank, term->rows, term->columns);
 	}
 	memcpy(right, own, factors->rights * sizeof(*right));
 	return sum_factors(exchange, group, true, err);
@@ -310,23 +318,6 @@ static void exchange_factors_finish(const struct term *term, float *from)
 	for (size_t i = 0; from && i < count; i++)
 		from[i] -= term->due[i];
 	memcpy(term->x, term->left, count * sizeof(*term->x));
-}
-
-/* Keeps this step's Q for the next one; a zero Q is drawn again, as it would stay zero. */
-static void keep_starts(const struct factors *factors, const struct term *term, size_t step)
-{
-	size_t count = term->columns;
-
-	for (size_t k = 0; k < term->rank; k++) {
-		float *start = term->start + k * count;
-
-		memcpy(start, term->right + k * count, count * sizeof(*start));
-		if (low_rank_normalise(start, count))
-			continue;
-		exchange_factors_draw(factors, term->piece.offset, step + 1, k * count, start,
-				      count);
-		low_rank_normalise(start, count);
-	}
 }
 
 int exchange_factors(struct exchange *exchange, const struct vector *vectors, size_t count,
@@ -353,7 +344,10 @@ int exchange_factors(struct exchange *exchange, const struct vector *vectors, si
 		if (weights)
 			continue;
 		residual_settled(exchange->residual, term->piece.offset, term->piece.count);
-		keep_starts(factors, term, vectors->step);
+		if (term->rank) /* this Q starts the next step */
+			memcpy(term->start, term->right,
+			       term->rank * term->columns * sizeof(float));
+		renew_start(factors, term, vectors->step + 1);
 	}
 	return 0;
 }

@@ -39,10 +39,8 @@ int payloads_next(struct payloads *payloads, struct coded *payload, struct error
 
 int payloads_end(const struct payloads *payloads, struct error *err)
 {
-	return payloads->next == payloads->end
-		       ? 0
-		       : error_peer(
-				 err,
-				 "a compressed message of %zu bytes is too long (protocol error)",
-				 payloads->length);
+	if (payloads->next == payloads->end)
+		return 0;
+	return error_peer(err, "a compressed message of %zu bytes is too long (protocol error)",
+			  payloads->length);
 }

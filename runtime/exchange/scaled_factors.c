@@ -317,15 +317,10 @@ static void project(struct exchange *exchange, struct matrix *m, enum side_id si
 	if (side == LEFT)
 		m->due = residual_due(exchange->residual, m->span->offset, m->x, m->span->count);
 	if (m->rank)
-		cpu_gemm(&(struct cpu_gemm){ .tb = side == LEFT,
-					     .m = m->rank,
-					     .n = m->side[side].length,
-					     .k = m->side[!side].length,
-					     .a = side == LEFT ? start_of(factors, m) : p,
-					     .b = m->due,
-					     .c = factor_of(factors, m, side),
-					     .pool = factors->pool,
-					     .alike = true });
+		low_rank_project(factors->pool, side == LEFT ? LOW_RANK_LEFT : LOW_RANK_RIGHT,
+				 factor_of(factors, m, side),
+				 side == LEFT ? start_of(factors, m) : p, m->due, m->rank,
+				 m->side[LEFT].length, m->side[RIGHT].length);
 	else if (side == LEFT)
 		vector_copy(factors->pool, p, m->due, m->span->count);
 }

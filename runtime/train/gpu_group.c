@@ -7,6 +7,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
@@ -136,7 +137,7 @@ static int join_ring(struct joining *j, struct gpu *gpu, struct error *err)
 /* Sends all ranks the earliest failure of NCCL, which probably caused the others. */
 static int share_failure(struct joining *j, struct error *err)
 {
-	float *times = xcalloc((size_t)j->world->count, sizeof(*times));
+	SCOPED_FREE float *times = xcalloc((size_t)j->world->count, sizeof(*times));
 	int first = -1, status;
 
 	times[j->world->index] = j->failed_s;
@@ -144,7 +145,6 @@ static int share_failure(struct joining *j, struct error *err)
 	for (int i = 0; i < j->world->count; i++)
 		if (times[i] > 0 && (first < 0 || times[i] < times[first]))
 			first = i;
-	free(times);
 	if (status < 0 || first < 0)
 		return status;
 	status = coll_broadcast(j->net, j->world, first, j->failure.text, sizeof(j->failure.text),
@@ -159,7 +159,6 @@ static int join_rings(struct joining *j, struct gpu *gpu, struct error *err)
 {
 	int own = j->world->ranks[j->world->index];
 	enum obstacle obstacle = obstacle_of(j, own);
-	struct gpu_ring *ring;
 
 	if (j->here.count > 1 && obstacle == NOTHING) {
 		if (join_ring(j, gpu, err) < 0)
@@ -174,9 +173,7 @@ static int join_rings(struct joining *j, struct gpu *gpu, struct error *err)
 		return -1;
 	if (obstacle_of(j, own) == NOTHING)
 		return 0;
-	ring = j->out->ring;
-	j->out->ring = NULL;
-	return gpu_ring_leave(ring, err);
+	return gpu_ring_leave(TAKE(j->out->ring), err);
 }
 
 /* The ranks that add up gradients between hosts, or within one that has no ring. */

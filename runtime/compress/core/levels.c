@@ -98,29 +98,21 @@ void levels_encode(const struct levels *levels, const struct compress_input *inp
 	}
 }
 
-static int decode_block(unsigned width, const unsigned char *bytes, float scale, float *y,
-			size_t count, struct error *err)
-{
-	float table[1 << LEVELS_WIDTH_MOST], norm = codes_get_scale(bytes);
-
-	if (codes_check_scale(norm, err) < 0 ||
-	    codes_check_end(bytes + SCALE, count, width, err) < 0)
-		return -1;
-	levels_table(table, width, norm, scale);
-	codes_add(bytes + SCALE, count, width, table, y);
-	return 0;
-}
-
 int levels_decode_add(const struct levels *levels, const unsigned char *bytes, float scale,
 		      float *y, size_t count, struct error *err)
 {
 	size_t block = block_of(levels, count);
+	unsigned width = (unsigned)levels->width;
 
 	for (size_t at = 0; at < count; at += block) {
 		size_t some = count - at < block ? count - at : block;
+		float table[1 << LEVELS_WIDTH_MOST], norm = codes_get_scale(bytes);
 
-		if (decode_block((unsigned)levels->width, bytes, scale, y + at, some, err) < 0)
+		if (codes_check_scale(norm, err) < 0 ||
+		    codes_check_end(bytes + SCALE, some, width, err) < 0)
 			return -1;
+		levels_table(table, width, norm, scale);
+		codes_add(bytes + SCALE, some, width, table, y + at);
 		bytes += levels_length_of(levels, some);
 	}
 	return 0;

@@ -7,18 +7,18 @@
 
 enum { SCALE = 4 /* bytes */ };
 
-static size_t header(const struct sign_blocks *blocks)
+static size_t header(struct sign_blocks blocks)
 {
-	return blocks->apart ? 2 * SCALE : SCALE;
+	return blocks.apart ? 2 * SCALE : SCALE;
 }
 
 /* Length of the block that starts with `rest` elements left. */
-static size_t sign_blocks_length_of(const struct sign_blocks *blocks, size_t rest)
+static size_t sign_blocks_length_of(struct sign_blocks blocks, size_t rest)
 {
-	return blocks->length && blocks->length < rest ? blocks->length : rest;
+	return blocks.length && blocks.length < rest ? blocks.length : rest;
 }
 
-size_t sign_blocks_bound(const struct sign_blocks *blocks, size_t count)
+size_t sign_blocks_bound(struct sign_blocks blocks, size_t count)
 {
 	size_t length = sign_blocks_length_of(blocks, count), rest;
 
@@ -34,13 +34,13 @@ struct sizes {
 	float above, below;
 };
 
-static struct sizes sizes_of(const struct sign_blocks *blocks, const float *x, size_t count)
+static struct sizes sizes_of(struct sign_blocks blocks, const float *x, size_t count)
 {
 	struct code_measure measure;
 	struct sizes sizes = { 0 };
 
 	kernels()->code_measure(x, count, &measure);
-	if (!blocks->apart) {
+	if (!blocks.apart) {
 		sizes.above = (float)((measure.above - measure.below) / (double)count);
 		return (struct sizes){ sizes.above, sizes.above };
 	}
@@ -51,7 +51,7 @@ static struct sizes sizes_of(const struct sign_blocks *blocks, const float *x, s
 	return sizes;
 }
 
-size_t sign_blocks_encode(const struct sign_blocks *blocks, const float *x, size_t count,
+size_t sign_blocks_encode(struct sign_blocks blocks, const float *x, size_t count,
 			  unsigned char *out)
 {
 	struct codes_plan plan = { .kernel = kernels()->code_signs };
@@ -62,7 +62,7 @@ size_t sign_blocks_encode(const struct sign_blocks *blocks, const float *x, size
 		struct sizes sizes = sizes_of(blocks, x, length);
 
 		codes_put_scale(out, sizes.above);
-		if (blocks->apart)
+		if (blocks.apart)
 			codes_put_scale(out + SCALE, sizes.below);
 		out += header(blocks);
 		codes_encode(&plan, x, length, 1, out);
@@ -73,32 +73,22 @@ size_t sign_blocks_encode(const struct sign_blocks *blocks, const float *x, size
 	return (size_t)(out - begin);
 }
 
-static int sign_blocks_add_block(const struct sign_blocks *blocks, const unsigned char *bytes,
-				 float scale, float *y, size_t count, struct error *err)
-{
-	float above = codes_get_scale(bytes);
-	float below = blocks->apart ? codes_get_scale(bytes + SCALE) : above;
-	float table[2] = { scale * above, -(scale * below) };
-
-	bytes += header(blocks);
-	if (codes_check_scale(above, err) < 0 || codes_check_scale(below, err) < 0 ||
-	    codes_check_end(bytes, count, 1, err) < 0)
-		return -1;
-	codes_add(bytes, count, 1, table, y);
-	return 0;
-}
-
-int sign_blocks_decode_add(const struct sign_blocks *blocks, const unsigned char *bytes,
-			   size_t length, float scale, float *y, size_t count, struct error *err)
+int sign_blocks_decode_add(struct sign_blocks blocks, const unsigned char *bytes, size_t length,
+			   float scale, float *y, size_t count, struct error *err)
 {
 	if (codes_check_length(length, sign_blocks_bound(blocks, count), err) < 0)
 		return -1;
 	while (count > 0) {
 		size_t some = sign_blocks_length_of(blocks, count);
+		float above = codes_get_scale(bytes);
+		float below = blocks.apart ? codes_get_scale(bytes + SCALE) : above;
 
-		if (sign_blocks_add_block(blocks, bytes, scale, y, some, err) < 0)
+		bytes += header(blocks);
+		if (codes_check_scale(above, err) < 0 || codes_check_scale(below, err) < 0 ||
+		    codes_check_end(bytes, some, 1, err) < 0)
 			return -1;
-		bytes += header(blocks) + bits_size(some, 1);
+		codes_add(bytes, some, 1, (float[]){ scale * above, -(scale * below) }, y);
+		bytes += bits_size(some, 1);
 		y += some;
 		count -= some;
 	}

@@ -17,12 +17,12 @@ struct sign_blocks {
 	bool apart;    /* use a separate mean for each sign instead of the mean of |x| */
 };
 
-size_t sign_blocks_bound(const struct sign_blocks *blocks, size_t count);
+size_t sign_blocks_bound(struct sign_blocks blocks, size_t count);
 /* Writes exactly sign_blocks_bound bytes and returns that length. */
-size_t sign_blocks_encode(const struct sign_blocks *blocks, const float *x, size_t count,
+size_t sign_blocks_encode(struct sign_blocks blocks, const float *x, size_t count,
 			  unsigned char *out);
 /* Like compressor.decode_add and compressor.error. */
-int sign_blocks_decode_add(const struct sign_blocks *blocks, const unsigned char *bytes,
-			   size_t length, float scale, float *y, size_t count, struct error *err);
+int sign_blocks_decode_add(struct sign_blocks blocks, const unsigned char *bytes, size_t length,
+			   float scale, float *y, size_t count, struct error *err);
 
 #endif

@@ -6,36 +6,31 @@
 #include "runtime/compress/core/sign_blocks.h"
 #include "runtime/compress/core/votes.h"
 
-static struct sign_blocks blocks_of(const struct signs_params *params)
-{
-	return (struct sign_blocks){ .length = params->block };
-}
-
 size_t signs_bound(const void *params, size_t count)
 {
 	const struct signs_params *signs = params;
-	struct sign_blocks blocks = blocks_of(signs);
+	struct sign_blocks blocks = { .length = signs->block };
 
-	return signs->vote ? bits_size(count, 1) : sign_blocks_bound(&blocks, count);
+	return signs->vote ? bits_size(count, 1) : sign_blocks_bound(blocks, count);
 }
 
 size_t signs_encode(const void *params, const struct compress_input *input, unsigned char *out)
 {
 	const struct signs_params *signs = params;
-	struct sign_blocks blocks = blocks_of(signs);
+	struct sign_blocks blocks = { .length = signs->block };
 
 	return signs->vote ? votes_encode(input->x, input->count, out)
-			   : sign_blocks_encode(&blocks, input->x, input->count, out);
+			   : sign_blocks_encode(blocks, input->x, input->count, out);
 }
 
 int signs_decode_add(const void *params, const unsigned char *bytes, size_t length, float scale,
 		     float *y, size_t count, struct error *err)
 {
 	const struct signs_params *signs = params;
-	struct sign_blocks blocks = blocks_of(signs);
+	struct sign_blocks blocks = { .length = signs->block };
 
 	return signs->vote ? votes_decode_add(bytes, length, 0, 1, scale, y, count, err)
-			   : sign_blocks_decode_add(&blocks, bytes, length, scale, y, count, err);
+			   : sign_blocks_decode_add(blocks, bytes, length, scale, y, count, err);
 }
 
 enum vote signs_vote(const void *params)

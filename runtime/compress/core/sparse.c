@@ -124,7 +124,8 @@ void sparse_put_header(unsigned char *out, size_t chosen)
 	memcpy(out, &word, SPARSE_HEADER);
 }
 
-int sparse_get_header(const unsigned char *bytes, size_t length, size_t *chosen, struct error *err)
+int sparse_get_header(const unsigned char *bytes, size_t length, size_t most, size_t *chosen,
+		      struct error *err)
 {
 	uint32_t word;
 
@@ -132,6 +133,10 @@ int sparse_get_header(const unsigned char *bytes, size_t length, size_t *chosen,
 		return error_set(err, "invalid compressed payload of %zu bytes: truncated header",
 				 length);
 	memcpy(&word, bytes, SPARSE_HEADER);
+	if (word > most)
+		return error_set(
+			err, "invalid compressed payload: %u coordinates exceed the maximum of %zu",
+			word, most);
 	*chosen = word;
 	return 0;
 }
@@ -157,26 +162,12 @@ size_t sparse_all(const void *params, size_t count)
 	return count;
 }
 
-/* Reads the number of coordinates, which has to match the length. */
-static int get_number(const unsigned char *bytes, size_t length, size_t most, size_t *chosen,
-		      struct error *err)
-{
-	if (sparse_get_header(bytes, length, chosen, err) < 0)
-		return -1;
-	if (*chosen > most)
-		return error_set(
-			err,
-			"invalid compressed payload: %zu coordinates exceed the maximum of %zu",
-			*chosen, most);
-	return 0;
-}
-
 int sparse_decode_any(const unsigned char *bytes, size_t length, size_t most, float scale, float *y,
 		      size_t count, struct error *err)
 {
 	size_t chosen = 0;
 
-	if (get_number(bytes, length, most, &chosen, err) < 0)
+	if (sparse_get_header(bytes, length, most, &chosen, err) < 0)
 		return -1;
 	return sparse_decode_add(bytes + SPARSE_HEADER, length - SPARSE_HEADER, chosen, scale, y,
 				 count, err);
@@ -187,7 +178,7 @@ int sparse_unpack_any(const unsigned char *bytes, size_t length, size_t most, si
 {
 	size_t chosen = 0;
 
-	if (get_number(bytes, length, most, &chosen, err) < 0)
+	if (sparse_get_header(bytes, length, most, &chosen, err) < 0)
 		return -1;
 	return sparse_unpack(bytes + SPARSE_HEADER, length - SPARSE_HEADER, chosen, first, count,
 			     pairs, err);

@@ -36,7 +36,8 @@ bool sparse_advise(const struct compress_conditions *conditions, struct buf *out
 /* Header with the number of coordinates, for payloads of variable size. */
 enum { SPARSE_HEADER = 4 };
 void sparse_put_header(unsigned char *out, size_t chosen);
-int sparse_get_header(const unsigned char *bytes, size_t length, size_t *chosen, struct error *err);
+int sparse_get_header(const unsigned char *bytes, size_t length, size_t most, size_t *chosen,
+		      struct error *err);
 /* The functions above for payloads with a header and at most `most` coordinates. */
 size_t sparse_bound_upto(size_t most, size_t count);
 size_t sparse_encode_any(const float *x, size_t count, struct select_threshold selection,

@@ -146,7 +146,7 @@ static void what_is_in_one_of_them_keeps_its_bits(void **state)
 static void check_parts(const struct sparse_vector *vector, size_t parts)
 {
 	struct sparse_vector back = { .space = vector->space }, cut = { 0 };
-	unsigned char *bytes = xmalloc(sparse_vector_bound(vector->count, vector->space) + 9);
+	unsigned char *bytes = xmalloc(sparse_bound(vector->count, vector->space) + 9);
 	struct error err;
 
 	for (size_t p = 0; p < parts; p++) {
@@ -155,7 +155,7 @@ static void check_parts(const struct sparse_vector *vector, size_t parts)
 
 		part.space = (p + 1) * vector->space / parts - part.start;
 		length = sparse_vector_pack(vector, &part, &count, bytes);
-		assert_true(length <= sparse_vector_bound(count, part.space));
+		assert_true(length <= sparse_bound(count, part.space));
 		assert_int_equal(sparse_vector_unpack(&back, &part, count, bytes, length + 1, &err),
 				 -1);
 		assert_int_equal(back.count, before);

@@ -137,11 +137,11 @@ static void check_products(size_t rank, size_t rows, size_t columns)
 		assert_true(fabs((double)x[i] - sum) < 1e-5);
 	}
 	fill(x, rows * columns, 3);
-	low_rank_left(got, right, x, rank, rows, columns);
+	low_rank_project(NULL, LOW_RANK_LEFT, got, right, x, rank, rows, columns);
 	for (size_t k = 0; k < rank * rows; k++)
 		assert_true(fabs((double)got[k] - dot(right + k / rows * columns,
 						      x + k % rows * columns, columns)) < 1e-4);
-	low_rank_right(got, left, x, rank, rows, columns);
+	low_rank_project(NULL, LOW_RANK_RIGHT, got, left, x, rank, rows, columns);
 	for (size_t k = 0; k < rank * columns; k++) {
 		double sum = 0;
 
