@@ -5,17 +5,15 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/train_flags.h"
-#include "cmd/planning/workload.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
 #include "cmd/train/attempt.h"
 #include "cmd/train/auto/state.h"
+#include "cmd/train/auto/train_fewer.h"
 #include "cmd/train/auto/train_replay.h"
-#include "cmd/train/auto/train_return.h"
 #include "cmd/train/command.h"
 #include "cmd/train/train_diagram.h"
 #include "cmd/train/train_files.h"
-#include "cmd/train/train_inputs.h"
 #include "cmd/train/train_plan.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -25,15 +23,14 @@
 #include "lib/links/rack_names.h"
 #include "lib/links/segment_index.h"
 #include "lib/metrics/metrics.h"
+#include "lib/plan/choice_env.h"
 #include "lib/provision/links_cache.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/clock.h"
-#include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "runtime/job/job_auto.h"
-#include "runtime/job/job_memory.h"
 
 #define ROUNDING 1e-6 /* relative error of a rate that has passed through JSON */
 
@@ -200,64 +197,6 @@ static void store_kept(struct train *train, const struct decision *decision)
 			   (size_t)decision->choice.world);
 }
 
-/* Assumes that the hosts have as much memory as this machine. If their workers fail nevertheless,
- * the run returns to its former hosts. */
-static bool has_memory(const struct train *train, size_t ranks)
-{
-	const struct job_load *load = train->load;
-	struct memory_env env = { .position.count = { ranks, 1, 1 },
-				  .elastic = train->elastic != NULL };
-	struct job_memory memory;
-	size_t slots = 1;
-
-	if (!load->model_env.plan_only ||
-	    job_memory_at(&memory, &load->job, &load->model_env, &env, IGNORE_ERROR) < 0)
-		return true;
-	for (size_t i = 0; i < train->hosts.count; i++)
-		slots = train->hosts.entries[i].slots > slots ? train->hosts.entries[i].slots
-							      : slots;
-	return (double)(slots < ranks ? slots : ranks) * memory.host + memory.frozen <=
-	       (double)limit_memory().bytes / 2;
-}
-
-/* Returns the fewest ranks that the run may continue with; 0: no host may be left out. */
-static int fewest_ranks(const struct train *train)
-{
-	size_t world = hosts_slots(&train->hosts), fewest;
-	struct choice_env env = { 0 };
-
-	job_choice_inputs(&train->load->job, 0, &env);
-	if (env.fewest == 0 || train_auto_of(train)->stays || train_auto_of(train)->replay.count)
-		return 0;
-	fewest = (size_t)env.fewest;
-	if (train->elastic && train->pool->members.least > fewest)
-		fewest = train->pool->members.least;
-	while (fewest < world && !has_memory(train, fewest))
-		fewest++;
-	return fewest < world ? (int)fewest : 0;
-}
-
-/* Returns true and sets *out if the links that are already known favour fewer hosts. */
-static bool choose_hosts(struct train *train, struct choice *out)
-{
-	const struct rank_plan *rank_plan = &train->plan.rank_plan;
-	SCOPED(fault_release) struct fault_params faults = train_subset_faults(&train->subset);
-	struct workload_env env = { .load = train->load,
-				    .links = &rank_plan->links,
-				    .host_of = rank_plan->host_of,
-				    .world = rank_plan->world,
-				    .faults = &faults,
-				    .small_data = train_inputs_are_small(train) };
-	SCOPED(workload_release) struct workload workload = workload_new(&env);
-	bool fewer = !train->load->recorded && links_have_all_rates(env.links) &&
-		     fewest_ranks(train) > 0 && workload_outline(&workload, &train->load->job);
-
-	if (fewer) /* the model's memory is known now, and may raise the fewest ranks */
-		fewer = planning_choose_hosts(out, &workload, fewest_ranks(train),
-					      hosts_remote(&train->hosts));
-	return fewer;
-}
-
 /* Leaves out the hosts that are known to slow a new run down. */
 static void auto_begin(struct train *train)
 {
@@ -266,7 +205,7 @@ static void auto_begin(struct train *train)
 
 	if (train_auto_of(train)->cached_s > 0)
 		network_log_reuse(train_auto_of(train)->cached_s);
-	if (!choose_hosts(train, &choice))
+	if (!train_fewer_choose(train, &choice))
 		return;
 	added = add_decision(train, &choice);
 	decisions_log(&train_auto_of(train)->decisions);
@@ -300,11 +239,11 @@ static void fill_plan(struct train *train, uint64_t step)
 	SCOPED(opt_texts_release) struct opt_texts hosts = train_rank_hosts(train);
 
 	state->plain = rank_plan->world == 0;
-	rank_plan->fewest = fewest_ranks(train);
+	rank_plan->fewest = train_fewer_least(train);
 	rank_plan->trained_s = train->totals.here_s;
 	note_restart(train, step, hosts.values);
 	state->until =
-		state->replay.count ? train_replay_pass(train) : train_return_step(train, step);
+		state->replay.count ? train_replay_pass(train) : train_fewer_until(train, step);
 	if (!state->replay.count && state->plain)
 		note_plain(train, step, hosts.values);
 	else if (!state->replay.count)
@@ -561,7 +500,7 @@ static int take_decision(void *arg, const struct json *message, struct error *er
 		status = record(train, &choice);
 	/* As in auto_begin. The ranks' first steps of a tiny model would be mostly overhead. */
 	if (status == 0 && has_first_rates && train->plan.rank_plan.fewest &&
-	    choose_hosts(train, &alone))
+	    train_fewer_choose(train, &alone))
 		status = record(train, &alone);
 	attempt_refresh(attempt);
 	return status;
@@ -615,27 +554,6 @@ static bool fall_back(struct train *train, struct attempt *attempt)
 	return rewinds;
 }
 
-/* Withdraws the last decision, whose hosts cannot train by themselves: they may lack the memory. */
-static bool grow_back(struct train *train, const struct error *why)
-{
-	struct train_auto *state = train_auto_of(train);
-	struct decision *decision = NULL;
-
-	for (size_t i = 0; i < state->decisions.count; i++)
-		if (state->decisions.entries[i].choice.keeps)
-			decision = &state->decisions.entries[i];
-	if (!decision)
-		return false;
-	log_warn("cannot train on fewer hosts, so the run returns to its former ones: %s",
-		 why->text);
-	train_subset_store(&train->subset, decision->hosts, NULL, (size_t)decision->choice.world);
-	train_subset_apply(&train->subset);
-	while (decision < state->decisions.entries + state->decisions.count)
-		decisions_remove(&state->decisions, decisions_last(&state->decisions));
-	state->stays = state->replans = true;
-	return true;
-}
-
 /* Returns the reason to continue after the ranks have stopped, or NULL. */
 static const char *after_stop(struct train *train, bool shrinks)
 {
@@ -644,7 +562,7 @@ static const char *after_stop(struct train *train, bool shrinks)
 	if (shrinks || (state->until && state->replay.count))
 		return shrinks ? "fewer hosts are faster" : "the replayed run was restarted";
 	if (!state->until || train->totals.step != state->until ||
-	    !train_return_begin(train, state->until))
+	    !train_fewer_return(train, state->until))
 		return NULL;
 	decisions_log(&state->decisions);
 	state->returned = true;
@@ -675,14 +593,14 @@ static const char *auto_conclude(struct train *train, struct attempt *attempt)
 	if (attempt->end == SUPERVISE_STOPPED)
 		return after_stop(train, shrinks);
 	if (returned && (!train->elastic || attempt->end == SUPERVISE_FAILED) &&
-	    train_return_withdraw(train, &attempt->err)) {
+	    train_fewer_again(train, &attempt->err)) {
 		state->shrunk = false;
 		return "the former hosts could not train";
 	}
 	if (!shrunk || shrinks || supervise->stepped > 0 ||
 	    (train->elastic && attempt->end != SUPERVISE_FAILED))
 		return NULL;
-	return grow_back(train, &attempt->err) ? "fewer hosts could not train" : NULL;
+	return train_fewer_withdraw(train, &attempt->err) ? "fewer hosts could not train" : NULL;
 }
 
 static void auto_release(void *arg)

@@ -7,7 +7,7 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/auto/state.h"
-#include "cmd/train/auto/train_return.h"
+#include "cmd/train/auto/train_fewer.h"
 #include "cmd/train/command.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
@@ -237,7 +237,7 @@ void train_replay_advance(struct train *train, uint64_t step)
 	const struct decision *due;
 
 	while ((due = part_end(state)) && due->restart_step <= step) {
-		if (!due->returns || !train_return_begin(train, step))
+		if (!due->returns || !train_fewer_return(train, step))
 			repeat_restart(train, due, step);
 		decisions_log(&state->decisions);
 	}

@@ -1,14 +1,97 @@
 /* The decisions tell which hosts are left out, and how often they have been tried. */
-#include "cmd/train/auto/train_return.h"
+#include "cmd/train/auto/train_fewer.h"
 
 #include <math.h>
 #include <stdlib.h>
 
+#include "cmd/planning/workload.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/auto/state.h"
+#include "cmd/train/train_inputs.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/links/segment_index.h"
 #include "lib/plan/choice_return.h"
+#include "lib/system/limit.h"
 #include "lib/system/log.h"
+#include "runtime/job/job_auto.h"
+#include "runtime/job/job_memory.h"
+
+/* Assumes that the hosts have as much memory as this machine. If their workers fail nevertheless,
+ * the run returns to its former hosts. */
+static bool has_memory(const struct train *train, size_t ranks)
+{
+	const struct job_load *load = train->load;
+	struct memory_env env = { .position.count = { ranks, 1, 1 },
+				  .elastic = train->elastic != NULL };
+	struct job_memory memory;
+	size_t slots = 1;
+
+	if (!load->model_env.plan_only ||
+	    job_memory_at(&memory, &load->job, &load->model_env, &env, IGNORE_ERROR) < 0)
+		return true;
+	for (size_t i = 0; i < train->hosts.count; i++)
+		slots = train->hosts.entries[i].slots > slots ? train->hosts.entries[i].slots
+							      : slots;
+	return (double)(slots < ranks ? slots : ranks) * memory.host + memory.frozen <=
+	       (double)limit_memory().bytes / 2;
+}
+
+int train_fewer_least(const struct train *train)
+{
+	size_t world = hosts_slots(&train->hosts), fewest;
+	struct choice_env env = { 0 };
+
+	job_choice_inputs(&train->load->job, 0, &env);
+	if (env.fewest == 0 || train_auto_of(train)->stays || train_auto_of(train)->replay.count)
+		return 0;
+	fewest = (size_t)env.fewest;
+	if (train->elastic && train->pool->members.least > fewest)
+		fewest = train->pool->members.least;
+	while (fewest < world && !has_memory(train, fewest))
+		fewest++;
+	return fewest < world ? (int)fewest : 0;
+}
+
+bool train_fewer_choose(struct train *train, struct choice *out)
+{
+	const struct rank_plan *rank_plan = &train->plan.rank_plan;
+	SCOPED(fault_release) struct fault_params faults = train_subset_faults(&train->subset);
+	struct workload_env env = { .load = train->load,
+				    .links = &rank_plan->links,
+				    .host_of = rank_plan->host_of,
+				    .world = rank_plan->world,
+				    .faults = &faults,
+				    .small_data = train_inputs_are_small(train) };
+	SCOPED(workload_release) struct workload workload = workload_new(&env);
+	bool fewer = !train->load->recorded && links_have_all_rates(env.links) &&
+		     train_fewer_least(train) > 0 && workload_outline(&workload, &train->load->job);
+
+	if (fewer) /* the model's memory is known now, and may raise the fewest ranks */
+		fewer = planning_choose_hosts(out, &workload, train_fewer_least(train),
+					      hosts_remote(&train->hosts));
+	return fewer;
+}
+
+bool train_fewer_withdraw(struct train *train, const struct error *why)
+{
+	struct train_auto *state = train_auto_of(train);
+	struct decision *decision = NULL;
+
+	for (size_t i = 0; i < state->decisions.count; i++)
+		if (state->decisions.entries[i].choice.keeps)
+			decision = &state->decisions.entries[i];
+	if (!decision)
+		return false;
+	log_warn("cannot train on fewer hosts, so the run returns to its former ones: %s",
+		 why->text);
+	train_subset_store(&train->subset, decision->hosts, NULL, (size_t)decision->choice.world);
+	train_subset_apply(&train->subset);
+	while (decision < state->decisions.entries + state->decisions.count)
+		decisions_remove(&state->decisions, decisions_last(&state->decisions));
+	state->stays = state->replans = true;
+	return true;
+}
 
 /* The decisions that have left out hosts since the last return. */
 struct departures {
@@ -58,7 +141,7 @@ static uint64_t last_step(const struct train *train, uint64_t step, double step_
 	return (uint64_t)(limit_s > 0 && in_time < (steps > 0 ? steps : 1e15) ? in_time : steps);
 }
 
-uint64_t train_return_step(const struct train *train, uint64_t step)
+uint64_t train_fewer_until(const struct train *train, uint64_t step)
 {
 	const struct train_auto *state = train_auto_of(train);
 	struct departures left = find_departures(&state->decisions);
@@ -76,7 +159,7 @@ uint64_t train_return_step(const struct train *train, uint64_t step)
 		.last_step = last_step(train, step, left.last->choice.step_s) });
 }
 
-struct decision *train_return_begin(struct train *train, uint64_t step)
+struct decision *train_fewer_return(struct train *train, uint64_t step)
 {
 	static char why[] = "their links may have recovered";
 	struct decisions *decisions = &train_auto_of(train)->decisions;
@@ -99,7 +182,7 @@ struct decision *train_return_begin(struct train *train, uint64_t step)
 	return added;
 }
 
-bool train_return_withdraw(struct train *train, const struct error *why)
+bool train_fewer_again(struct train *train, const struct error *why)
 {
 	struct decisions *decisions = &train_auto_of(train)->decisions;
 	const struct decision *last;
