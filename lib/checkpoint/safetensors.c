@@ -86,18 +86,6 @@ size_t safetensor_size(const struct safetensor *tensor)
 	return tensor->count * types[tensor->type].bytes;
 }
 
-static struct json *safetensors_describe(const struct safetensor *tensor, const struct type *type,
-					 size_t start)
-{
-	struct json *entry = json_object_new();
-	size_t range[] = { start, start + tensor->count * type->bytes };
-
-	json_add_text(entry, "dtype", type->name);
-	json_add_counts(entry, "shape", tensor->dim, tensor->rank);
-	json_add_counts(entry, "data_offsets", range, ARRAY_SIZE(range));
-	return entry;
-}
-
 static void add_metadata(struct json *header, const struct json *schema)
 {
 	struct json *metadata = json_add_object(header, "__metadata__");
@@ -119,8 +107,13 @@ static size_t add_header(struct buf *out, const struct safetensor *tensors, size
 
 	add_metadata(header, schema);
 	for (size_t i = 0; i < count; i++) {
-		json_add(header, tensors[i].name, safetensors_describe(&tensors[i], type, start));
-		start += tensors[i].count * type->bytes;
+		struct json *entry = json_add_object(header, tensors[i].name);
+		size_t range[] = { start, start + tensors[i].count * type->bytes };
+
+		json_add_text(entry, "dtype", type->name);
+		json_add_counts(entry, "shape", tensors[i].dim, tensors[i].rank);
+		json_add_counts(entry, "data_offsets", range, ARRAY_SIZE(range));
+		start = range[1];
 	}
 	json_print(header, 0, &text);
 	if (schema && text.length > LONGEST_HEADER - ALIGNMENT)
@@ -181,10 +174,9 @@ static int read_range(struct safetensor *tensor, const struct json *range, size_
 	if (end > length)
 		return error_set(err, "ends at byte %llu, but there are only %zu bytes of data",
 				 (unsigned long long)end, length);
-	if (end - start != tensor->count * types[tensor->type].bytes)
+	if (end - start != safetensor_size(tensor))
 		return error_set(err, "has %llu bytes of data, but its shape needs %zu",
-				 (unsigned long long)(end - start),
-				 tensor->count * types[tensor->type].bytes);
+				 (unsigned long long)(end - start), safetensor_size(tensor));
 	tensor->start = start;
 	return 0;
 }

@@ -14,12 +14,13 @@
 #include "runtime/model/model.h"
 #include "runtime/sync/core/sync.h"
 
-static struct safetensor *arrays_add(struct checkpoint_arrays *arrays, const char *prefix,
-				     const char *name)
+void checkpoint_arrays_flat(struct checkpoint_arrays *arrays, const char *prefix, const char *name,
+			    const float *x, size_t count)
 {
-	ARRAY_APPEND(arrays->entries, arrays->count,
-		     (struct safetensor){ .name = xasprintf("%s%s", prefix, name) });
-	return &arrays->entries[arrays->count - 1];
+	struct safetensor entry = { .dim = { count }, .rank = 1, .count = count, .x = x };
+
+	entry.name = xasprintf("%s%s", prefix, name);
+	ARRAY_APPEND(arrays->entries, arrays->count, entry);
 }
 
 void checkpoint_arrays_add(struct checkpoint_arrays *arrays, const char *prefix,
@@ -29,24 +30,14 @@ void checkpoint_arrays_add(struct checkpoint_arrays *arrays, const char *prefix,
 	const struct tensor *tensors = model_tensors(model, &count);
 
 	for (size_t i = 0; i < count; i++) {
-		struct safetensor *entry = arrays_add(arrays, prefix, tensors[i].name);
+		struct safetensor entry = { .name = xasprintf("%s%s", prefix, tensors[i].name),
+					    .rank = tensors[i].shape.rank,
+					    .count = tensors[i].count,
+					    .x = block ? block + tensors[i].offset : NULL };
 
-		memcpy(entry->dim, tensors[i].shape.dim, sizeof(entry->dim));
-		entry->rank = tensors[i].shape.rank;
-		entry->x = block ? block + tensors[i].offset : NULL;
-		entry->count = tensors[i].count;
+		memcpy(entry.dim, tensors[i].shape.dim, sizeof(entry.dim));
+		ARRAY_APPEND(arrays->entries, arrays->count, entry);
 	}
-}
-
-void checkpoint_arrays_flat(struct checkpoint_arrays *arrays, const char *prefix, const char *name,
-			    const float *x, size_t count)
-{
-	struct safetensor *entry = arrays_add(arrays, prefix, name);
-
-	entry->dim[0] = count;
-	entry->rank = 1;
-	entry->x = x;
-	entry->count = count;
 }
 
 void checkpoint_arrays_slots(struct checkpoint_arrays *arrays, const struct backend *backend,

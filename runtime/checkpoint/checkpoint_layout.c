@@ -38,7 +38,7 @@ struct summary {
 	} flats[FLAT_ARRAYS];
 };
 
-/* The rank's ranges of one file, and the file's arrays. */
+/* The rank's ranges of one file, and the file's arrays if it is saved. */
 struct listing {
 	const struct checkpoint_parts *parts;
 	bool saves;	   /* leaves out tensors that another member saves */
@@ -96,8 +96,9 @@ static void list_tensors(struct listing *listing, const char *prefix, const floa
 	const struct tensor *tensors = model_tensors(listing->parts->backend->model, &count);
 	struct selection_item item;
 
-	checkpoint_arrays_add(&listing->whole, prefix, backend_undivided(listing->parts->backend),
-			      NULL);
+	if (listing->saves)
+		checkpoint_arrays_add(&listing->whole, prefix,
+				      backend_undivided(listing->parts->backend), NULL);
 	for (size_t i = 0; i < count; i++) {
 		SCOPED_FREE char *name = xasprintf("%s%s", prefix, tensors[i].name);
 
@@ -147,7 +148,8 @@ static void list_blocks(struct listing *listing, const char *name, const float *
 	const struct tensor *tensors = model_tensors(model, &count);
 	struct selection_item item;
 
-	checkpoint_arrays_flat(&listing->whole, "", name, NULL, blocks * whole);
+	if (listing->saves)
+		checkpoint_arrays_flat(&listing->whole, "", name, NULL, blocks * whole);
 	for (size_t block = 0; block < blocks; block++)
 		for (size_t i = 0; i < count; i++) {
 			if (!select_tensor(listing, &tensors[i], &item))
@@ -170,7 +172,8 @@ static void list_intact(struct listing *listing, const char *name, const char *p
 				       .count = count };
 	SCOPED_FREE char *stored = xasprintf("%s%s%s", name, part ? "@" : "", part ? part : "");
 
-	checkpoint_arrays_flat(&listing->whole, "", stored, NULL, count);
+	if (listing->saves)
+		checkpoint_arrays_flat(&listing->whole, "", stored, NULL, count);
 	if (x && count)
 		add_item(listing, name, stored, x, &item);
 }
@@ -417,18 +420,12 @@ int checkpoint_layout_save(const struct checkpoint_parts *parts, const float *me
 	return 0;
 }
 
-static void take_listing(struct checkpoint_arrays *out, struct listing *listing)
-{
-	*out = listing->own;
-	checkpoint_arrays_release(&listing->whole);
-}
-
 void checkpoint_layout_model(struct checkpoint_arrays *out, const struct checkpoint_parts *parts)
 {
 	struct listing listing = listing_of(parts, false, false);
 
 	list_tensors(&listing, "", parts->backend->weight);
-	take_listing(out, &listing);
+	*out = listing.own;
 }
 
 void checkpoint_layout_slots(struct checkpoint_arrays *out, const struct checkpoint_parts *parts)
@@ -436,7 +433,7 @@ void checkpoint_layout_slots(struct checkpoint_arrays *out, const struct checkpo
 	struct listing listing = listing_of(parts, false, true);
 
 	list_slots(&listing);
-	take_listing(out, &listing);
+	*out = listing.own;
 }
 
 static void list_forms(struct listing *listing,
@@ -468,7 +465,7 @@ void checkpoint_layout_shared(struct checkpoint_arrays *out, const struct checkp
 	struct listing listing = listing_of(parts, false, false);
 
 	list_forms(&listing, checkpoint_arrays_shared);
-	take_listing(out, &listing);
+	*out = listing.own;
 }
 
 void checkpoint_layout_own(struct checkpoint_arrays *out, const struct checkpoint_parts *parts)
@@ -481,7 +478,7 @@ void checkpoint_layout_own(struct checkpoint_arrays *out, const struct checkpoin
 	list_replica(&listing);
 	if (parts->backend->layout.member)
 		list_member_slots(&listing, part, model_count(parts->backend->model), true);
-	take_listing(out, &listing);
+	*out = listing.own;
 }
 
 bool checkpoint_layout_differs(const struct checkpoint_parts *parts, const struct safetensors *file,

@@ -185,44 +185,19 @@ void checkpoint_memory_release(struct checkpoint_memory *memory)
 	*memory = (struct checkpoint_memory){ 0 };
 }
 
-/* Calls `visit` for each open descriptor above stderr, with its target. */
-static void each_descriptor(void (*visit)(void *arg, int fd, const char *target), void *arg)
+/* Returns the next open descriptor above stderr and its target, or -1. `open` may be NULL. */
+static int next_descriptor(DIR *open, char target[PATH_MAX])
 {
-	SCOPED_DIR DIR *open = opendir("/proc/self/fd");
 	struct dirent *entry;
+	int fd;
 
-	while (open && (entry = readdir(open))) {
-		char target[PATH_MAX] = "";
-		int fd;
-
-		if (sscanf(entry->d_name, "%9d", &fd) != 1 || fd <= STDERR_FILENO ||
-		    fd == dirfd(open) ||
-		    readlinkat(dirfd(open), entry->d_name, target, sizeof(target) - 1) < 0)
-			continue;
-		visit(arg, fd, target);
-	}
-}
-
-struct inheritance {
-	struct checkpoint_memory *memories;
-	size_t count;
-};
-
-static void inherit_one(void *arg, int fd, const char *target)
-{
-	struct inheritance *found = arg;
-	struct checkpoint_memory memory = { .fd = fd };
-	unsigned char head[128];
-	uint64_t sizes[FILES];
-	ssize_t got;
-
-	if (!strstr(target, NAME))
-		return;
-	got = pread(fd, head, sizeof(head), 0);
-	if (got <= 0 || !read_about(&memory, head, (size_t)got, sizes))
-		return;
-	fcntl(fd, F_SETFD, FD_CLOEXEC);
-	ARRAY_APPEND(found->memories, found->count, memory);
+	memset(target, 0, PATH_MAX);
+	while (open && (entry = readdir(open)))
+		if (sscanf(entry->d_name, "%9d", &fd) == 1 && fd > STDERR_FILENO &&
+		    fd != dirfd(open) &&
+		    readlinkat(dirfd(open), entry->d_name, target, PATH_MAX - 1) >= 0)
+			return fd;
+	return -1;
 }
 
 static int by_rank(const void *a, const void *b)
@@ -242,24 +217,33 @@ void checkpoint_memory_sort(struct checkpoint_memory *memories, size_t count)
 
 size_t checkpoint_memory_inherit(struct checkpoint_memory **out)
 {
-	struct inheritance found = { 0 };
+	SCOPED_DIR DIR *open = opendir("/proc/self/fd");
+	char target[PATH_MAX];
+	size_t count = 0;
 
-	each_descriptor(inherit_one, &found);
-	checkpoint_memory_sort(found.memories, found.count);
-	*out = found.memories;
-	return found.count;
-}
+	*out = NULL;
+	for (int fd; (fd = next_descriptor(open, target)) >= 0;) {
+		struct checkpoint_memory memory = { .fd = fd };
+		unsigned char head[128];
+		uint64_t sizes[FILES];
+		ssize_t got = strstr(target, NAME) ? pread(fd, head, sizeof(head), 0) : 0;
 
-static void close_later(void *arg, int fd, const char *target)
-{
-	(void)arg;
-	(void)target;
-	fcntl(fd, F_SETFD, FD_CLOEXEC);
+		if (got <= 0 || !read_about(&memory, head, (size_t)got, sizes))
+			continue;
+		fcntl(fd, F_SETFD, FD_CLOEXEC);
+		ARRAY_APPEND(*out, count, memory);
+	}
+	checkpoint_memory_sort(*out, count);
+	return count;
 }
 
 void checkpoint_memory_bequeath(const struct checkpoint_memory *memories, size_t count)
 {
-	each_descriptor(close_later, NULL);
+	SCOPED_DIR DIR *open = opendir("/proc/self/fd");
+	char target[PATH_MAX];
+
+	for (int fd; (fd = next_descriptor(open, target)) >= 0;)
+		fcntl(fd, F_SETFD, FD_CLOEXEC);
 	for (size_t i = 0; i < count; i++)
 		if (memories[i].fd)
 			fcntl(memories[i].fd, F_SETFD, 0);

@@ -294,23 +294,17 @@ void checkpoint_reader_take(struct checkpoint_reader *reader, const struct contr
 {
 	enum kind kind = MODEL;
 
-	if (private_is_file(chunk->name)) {
-		reader_add(reader, PRIVATE, chunk->size, chunk->bytes, chunk->length);
-		return;
-	}
-	if (strcmp(chunk->name, CHECKPOINT_SCRIPT) == 0) {
-		reader_spool(reader, &reader->common, chunk);
-		return;
-	}
-	if (strstr(chunk->name, ".pt")) {
-		reader_spool(reader, &reader->state, chunk);
-		return;
-	}
 	while (kind < ARRAY_FILES && strcmp(chunk->name, names[kind]) != 0)
 		kind++;
 	if (kind == ARRAY_FILES)
 		kind = OWN;
-	if (chunk->is_stored)
+	if (private_is_file(chunk->name))
+		reader_add(reader, PRIVATE, chunk->size, chunk->bytes, chunk->length);
+	else if (strcmp(chunk->name, CHECKPOINT_SCRIPT) == 0)
+		reader_spool(reader, &reader->common, chunk);
+	else if (strstr(chunk->name, ".pt"))
+		reader_spool(reader, &reader->state, chunk);
+	else if (chunk->is_stored)
 		memcpy(reader->files[kind].digest, chunk->bytes, DIGEST_HEX);
 	else if (kind == OWN && reader->parts->backend->ops->restore)
 		reader_spool(reader, &reader->own, chunk);
@@ -542,7 +536,6 @@ static void recall_private(void *arg, const struct control_chunk *file)
 	if (!private_is_file(file->name))
 		return;
 	safetensors_stream_release(stream);
-	*stream = (struct safetensors_stream){ 0 };
 	checkpoint_reader_take(reader, file);
 }
 

@@ -50,45 +50,47 @@ struct layout {
 	size_t classes;
 };
 
-static int open_file(struct mapped *file, const char *path, const struct layout *layout,
-		     struct error *err)
+/* Appends the images of a file, without reading their labels. */
+static int add_images(const char *path, struct dataset *out, struct error *err)
 {
-	size_t record = layout->labels + PIXELS;
+	size_t record = out->stride;
+	struct mapped file;
 
-	if (mapped_open(file, path, err) < 0)
+	if (mapped_open(&file, path, err) < 0)
 		return -1;
-	if (file->length > 0 && file->length % record == 0)
+	if (file.length > 0 && file.length % record == 0) {
+		dataset_add_file(out, &file, file.bytes + record - PIXELS, out->count);
+		out->count += file.length / record;
 		return 0;
-	if (file->length == 0)
+	}
+	if (file.length == 0)
 		error_file(err, path, "is empty");
 	else
 		error_file(err, path,
 			   "is truncated or not in CIFAR's binary format: %zu bytes are left "
 			   "after %zu records of %zu bytes",
-			   file->length % record, file->length / record, record);
-	mapped_release(file);
+			   file.length % record, file.length / record, record);
+	mapped_release(&file);
 	return -1;
 }
 
 static int cifar_add_file(const char *path, const struct layout *layout, struct dataset *out,
 			  struct error *err)
 {
-	size_t record = layout->labels + PIXELS, count;
-	struct mapped file;
+	size_t first = out->count;
 
-	if (open_file(&file, path, layout, err) < 0)
+	if (add_images(path, out, err) < 0)
 		return -1;
-	dataset_add_file(out, &file, file.bytes + layout->labels, out->count);
-	count = file.length / record;
-	out->targets = xrealloc(out->targets, out->count + count, sizeof(*out->targets));
-	for (size_t i = 0; i < count; i++) {
-		unsigned label = file.bytes[i * record + layout->label];
+	out->targets = xrealloc(out->targets, out->count, sizeof(*out->targets));
+	for (size_t i = 0; first + i < out->count; i++) {
+		unsigned label =
+			out->files[out->file_count - 1].bytes[i * out->stride + layout->label];
 
 		if (label >= layout->classes)
 			return error_file(err, path,
 					  ": record %zu: label %u is out of range 0..%zu", i + 1,
 					  label, layout->classes - 1);
-		out->targets[out->count++] = (float)label;
+		out->targets[first + i] = (float)label;
 	}
 	if (out->count > UINT32_MAX)
 		return error_set(
@@ -157,14 +159,9 @@ static int cifar_describe(const struct cifar_params *params, const struct layout
 	const struct opt_texts *paths = &params->paths[DATA_TRAIN];
 
 	*out = empty_dataset(layout);
-	for (size_t i = 0; i < paths->count; i++) {
-		struct mapped file;
-
-		if (open_file(&file, paths->values[i], layout, err) < 0)
+	for (size_t i = 0; i < paths->count; i++)
+		if (add_images(paths->values[i], out, err) < 0)
 			return -1;
-		out->count += file.length / (layout->labels + PIXELS);
-		mapped_release(&file);
-	}
 	out->count -= holdout_count(out->count, params->test_share);
 	return 0;
 }
@@ -204,16 +201,12 @@ static int describe_cifar100(const void *params, struct dataset *out, struct err
 static int load_new(const char *path, const struct layout *layout, struct dataset *out,
 		    bool *labelled, struct error *err)
 {
-	const struct layout bare = { .classes = layout->classes };
-	struct mapped file;
-
-	*labelled = open_file(&file, path, layout, err) == 0;
-	if (!*labelled && open_file(&file, path, &bare, IGNORE_ERROR) < 0)
-		return -1;
-	*out = empty_dataset(*labelled ? layout : &bare);
-	out->count = file.length / out->stride;
-	dataset_add_file(out, &file, file.bytes + out->stride - PIXELS, 0);
-	return 0;
+	*out = empty_dataset(layout);
+	*labelled = add_images(path, out, err) == 0;
+	if (*labelled)
+		return 0;
+	out->stride = PIXELS;
+	return add_images(path, out, IGNORE_ERROR);
 }
 
 static int load_new_10(const void *params, const char *path, struct dataset *out, bool *labelled,

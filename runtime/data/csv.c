@@ -136,13 +136,15 @@ static struct label_rules csv_label_rules(const struct csv_params *params)
 				     .as_text = params->frame.version >= 3 };
 }
 
-static void tables_init(struct tables *tables, const struct csv_params *params, uint64_t seed)
+static struct tables tables_of(const struct csv_params *params, uint64_t seed,
+			       struct cache_writer *writer)
 {
-	*tables = (struct tables){ .params = params,
-				   .seed = seed,
-				   .targets = { .regress = params->task == TASK_REGRESS,
-						.drops = params->frame.missing != MISSING_ERROR,
-						.rules = csv_label_rules(params) } };
+	return (struct tables){ .params = params,
+				.seed = seed,
+				.conversion.writer = writer,
+				.targets = { .regress = params->task == TASK_REGRESS,
+					     .drops = params->frame.missing != MISSING_ERROR,
+					     .rules = csv_label_rules(params) } };
 }
 
 static void tables_release(struct tables *tables)
@@ -156,12 +158,6 @@ static void tables_release(struct tables *tables)
 	buf_release(&tables->notes[DATA_TEST]);
 	table_sample_release(&tables->samples[DATA_TRAIN]);
 	table_sample_release(&tables->samples[DATA_TEST]);
-}
-
-/* Counts the files of a split towards the estimate of the disk space. */
-static void expect_files(struct tables *tables, enum data_part part)
-{
-	tables->conversion.total += table_sample_total_bytes(&tables->params->paths[part]);
 }
 
 /* Adds the notes on the file at `path`, except those that another file has already. */
@@ -400,9 +396,9 @@ static int convert_tables(struct tables *tables, struct dataset *train, struct d
 	int status = 0;
 
 	if (reads_training)
-		expect_files(tables, DATA_TRAIN);
+		tables->conversion.total += table_sample_total_bytes(&params->paths[DATA_TRAIN]);
 	if (test)
-		expect_files(tables, DATA_TEST);
+		tables->conversion.total += table_sample_total_bytes(&params->paths[DATA_TEST]);
 	if ((params->stored.schema ? restore_tables(tables, reads_training, err)
 				   : learn_tables(tables, err)) < 0 ||
 	    (train && finish_train(tables, &encoding.splits[DATA_TRAIN], err) < 0) ||
@@ -425,10 +421,8 @@ static int convert_tables(struct tables *tables, struct dataset *train, struct d
 static int csv_convert(const void *params, uint64_t seed, struct cache_writer *writer,
 		       struct dataset *train, struct dataset *test, struct error *err)
 {
-	SCOPED(tables_release) struct tables tables = { 0 };
+	SCOPED(tables_release) struct tables tables = tables_of(params, seed, writer);
 
-	tables_init(&tables, params, seed);
-	tables.conversion.writer = writer;
 	if (tables.params->paths[DATA_TEST].count == 0 && tables.params->test_share == 0)
 		test = NULL;
 	return train || test ? convert_tables(&tables, train, test, err) : 0;
@@ -482,7 +476,9 @@ static int csv_summarise(const void *params, uint64_t seed, size_t least, struct
 			 struct error *err)
 {
 	const struct opt_texts *paths = &((const struct csv_params *)params)->paths[DATA_TRAIN];
-	struct summary summary = { .least = least, .out = out };
+	struct summary summary = { .tables = tables_of(params, seed, NULL),
+				   .least = least,
+				   .out = out };
 	struct cache_request request = { .sources = (const char *const *)paths->values,
 					 .source_count = paths->count,
 					 .write = write_summary,
@@ -490,8 +486,7 @@ static int csv_summarise(const void *params, uint64_t seed, size_t least, struct
 	struct cache_file *file = NULL;
 	int status;
 
-	tables_init(&summary.tables, params, seed);
-	expect_files(&summary.tables, DATA_TRAIN);
+	summary.tables.conversion.total = table_sample_total_bytes(paths);
 	status = cache_file_open(&file, &request, err);
 	cache_file_close(file);
 	tables_release(&summary.tables);
@@ -533,13 +528,7 @@ static int csv_prepare(const void *params, const char *path, struct cache_file *
 	return arrow_file_prepare(out, path, csv->paths, ARROW_TABLE, err);
 }
 
-static int open_rows(const void *params, const struct rows_env *env, struct rows_reader **out,
-		     struct error *err)
-{
-	return csv_rows_open(csv_table_params(params), env, out, err);
-}
-
-static const struct rows_source csv_rows = { .tables = true, .open = open_rows };
+static const struct rows_source csv_rows = { .tables = true, .open = csv_rows_open };
 
 /* The reader detects the syntax of each file, so the table formats differ only in their options. */
 #define TABLE_FORMAT(format, description, keys)                                          \

@@ -5,12 +5,14 @@
 
 #include "lib/base/bytes.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "runtime/data/core/channel.h"
 #include "runtime/data/core/data.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/core/mapped.h"
+#include "runtime/data/core/npy_samples.h"
 #include "runtime/data/core/rows.h"
 #include "runtime/data/schema/schema.h"
 #include "runtime/data/schema/stored.h"
@@ -48,12 +50,21 @@ struct idx {
 	const uint8_t *elements;
 };
 
-/* `rank` 0: any. */
-static int idx_read_header(struct idx *idx, const char *path, size_t rank, struct error *err)
+static void idx_release(struct idx *idx)
 {
-	const uint8_t *header = idx->file.bytes;
-	size_t length = idx->file.length, bytes = 1, there;
+	mapped_release(&idx->file);
+}
 
+/* `rank` 0: any. Release `idx` even after a failure. */
+static int idx_open(struct idx *idx, const char *path, size_t rank, struct error *err)
+{
+	const uint8_t *header;
+	size_t length, bytes = 1, there;
+
+	if (mapped_open(&idx->file, path, err) < 0)
+		return -1;
+	header = idx->file.bytes;
+	length = idx->file.length;
 	if (length < 4 || header[0] || header[1] || header[3] < 1 || header[3] > MOST_RANK)
 		return error_file(err, path, "is not an IDX file");
 	if (header[2] != TYPE_BYTE)
@@ -85,23 +96,13 @@ static int idx_read_header(struct idx *idx, const char *path, size_t rank, struc
 	return 0;
 }
 
-static int idx_open(struct idx *idx, const char *path, size_t rank, struct error *err)
-{
-	*idx = (struct idx){ 0 };
-	if (mapped_open(&idx->file, path, err) < 0)
-		return -1;
-	if (idx_read_header(idx, path, rank, err) == 0)
-		return 0;
-	mapped_release(&idx->file);
-	return -1;
-}
-
 /* Counted in the training labels, as the test part need not have every class. */
 static int count_classes(const struct idx_params *params, size_t *classes, struct error *err)
 {
-	struct idx labels;
+	SCOPED(idx_release) struct idx labels = { 0 };
 
-	*classes = stored_class_count(&params->stored, params->classes);
+	*classes = params->stored.schema ? json_size(stored_classes(params->stored.schema))
+					 : params->classes;
 	if (*classes)
 		return 0;
 	if (idx_open(&labels, params->labels[DATA_TRAIN], 1, err) < 0)
@@ -109,17 +110,24 @@ static int count_classes(const struct idx_params *params, size_t *classes, struc
 	for (size_t i = 0; i < labels.dim[0]; i++)
 		if (labels.elements[i] >= *classes)
 			*classes = labels.elements[i] + 1;
-	mapped_release(&labels.file);
 	return 0;
 }
 
-static int idx_take_labels(const struct idx *labels, const char *path, struct dataset *out,
-			   struct error *err)
+static int load_labels(const struct idx_params *params, enum data_part part, struct dataset *out,
+		       struct error *err)
 {
+	const char *path = params->labels[part];
+	SCOPED(idx_release) struct idx labels = { 0 };
+
+	if (count_classes(params, &out->classes, err) < 0 || idx_open(&labels, path, 1, err) < 0)
+		return -1;
+	if (labels.dim[0] != out->count)
+		return error_file(err, path, "has %zu labels, but '%s' has %zu images",
+				  labels.dim[0], params->images[part], out->count);
 	out->labels = 1;
 	out->targets = xcalloc(out->count, sizeof(*out->targets));
 	for (size_t i = 0; i < out->count; i++) {
-		unsigned label = labels->elements[i];
+		unsigned label = labels.elements[i];
 
 		if (label >= out->classes)
 			return error_file(err, path,
@@ -130,46 +138,17 @@ static int idx_take_labels(const struct idx *labels, const char *path, struct da
 	return 0;
 }
 
-static int load_labels(const struct idx_params *params, enum data_part part, struct dataset *out,
-		       struct error *err)
-{
-	const char *path = params->labels[part];
-	struct idx labels;
-	int status;
-
-	if (count_classes(params, &out->classes, err) < 0 || idx_open(&labels, path, 1, err) < 0)
-		return -1;
-	if (labels.dim[0] == out->count)
-		status = idx_take_labels(&labels, path, out, err);
-	else
-		status = error_file(err, path, "has %zu labels, but '%s' has %zu images",
-				    labels.dim[0], params->images[part], out->count);
-	mapped_release(&labels.file);
-	return status;
-}
-
-/* The shape of 28 x 28 pixels is one plane: {1, 28, 28}. */
-static struct shape sample_shape(const struct idx *idx)
-{
-	struct shape shape = { 0 };
-
-	if (idx->rank == 3 || idx->rank == 1)
-		shape.dim[shape.rank++] = 1;
-	for (size_t i = 1; i < idx->rank; i++)
-		shape.dim[shape.rank++] = idx->dim[i];
-	return shape;
-}
-
 static int load_images(const char *path, struct dataset *out, struct error *err)
 {
-	struct idx idx;
+	SCOPED(idx_release) struct idx idx = { 0 };
 
 	if (idx_open(&idx, path, 0, err) < 0)
 		return -1;
-	out->shape = sample_shape(&idx);
+	out->shape = npy_samples_shape(idx.dim, idx.rank);
 	out->count = idx.dim[0];
 	out->stride = shape_count(&out->shape);
 	dataset_add_file(out, &idx.file, idx.elements, 0);
+	idx.file = (struct mapped){ 0 };
 	return 0;
 }
 

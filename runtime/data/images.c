@@ -110,15 +110,6 @@ static int map_samples(const struct images_params *params, const char *path,
 	return 0;
 }
 
-static struct json *class_list(const struct image_pack *pack)
-{
-	struct json *list = json_array_new();
-
-	for (size_t i = 0; i < pack->class_count; i++)
-		json_add_text(list, NULL, pack->classes[i]);
-	return list;
-}
-
 /* Returns the index of a class, or the number of classes if it is unknown. The search starts at
  * `from`, because sorted names follow each other. */
 static size_t find_class(const struct json *classes, const char *name, size_t from)
@@ -201,20 +192,22 @@ static int read_folder(const struct images_params *params, enum data_part part,
 {
 	const char *path = params->folders[part];
 	SCOPED(image_pack_release) struct image_pack pack = { 0 };
-	struct buf notes = { 0 };
-	int status = map_samples(params, path, &pack, out, err);
+	SCOPED_BUF struct buf notes = { 0 };
 
-	if (status == 0 && !*classes) {
-		*classes = class_list(&pack);
-		status = check_training_classes(&pack, path, err);
+	if (map_samples(params, path, &pack, out, err) < 0)
+		return -1;
+	if (!*classes) {
+		if (check_training_classes(&pack, path, err) < 0)
+			return -1;
+		*classes = json_array_new();
+		for (size_t i = 0; i < pack.class_count; i++)
+			json_add_text(*classes, NULL, pack.classes[i]);
 	}
-	if (status == 0)
-		status = take_targets(&pack, *classes, path, part == DATA_TEST ? &notes : NULL, out,
-				      err);
-	if (status == 0)
-		take_notes(&pack, part, &notes);
-	out->notes = notes.data;
-	return status;
+	if (take_targets(&pack, *classes, path, part == DATA_TEST ? &notes : NULL, out, err) < 0)
+		return -1;
+	take_notes(&pack, part, &notes);
+	out->notes = TAKE(notes.data);
+	return 0;
 }
 
 static int read_split(const struct images_params *params, enum data_part part, uint64_t seed,
@@ -231,26 +224,23 @@ static int read_split(const struct images_params *params, enum data_part part, u
 	return 0;
 }
 
-/* Like schema_finish, with the names of the classes. Frees `classes`. */
-static int finish_images(struct dataset *out, struct json *classes, int status)
+/* Like schema_finish, with the names of the classes. Takes ownership of them. */
+static void finish_images(struct dataset *out, struct json *classes)
 {
-	if (status < 0) {
-		json_free(classes);
-		return -1;
-	}
 	schema_finish(out);
 	json_add(json_add_object(out->schema, "label"), "classes", classes);
-	return 0;
 }
 
 static int images_describe(const void *params_of_format, struct dataset *out, struct error *err)
 {
 	const struct images_params *params = params_of_format;
-	struct json *classes = NULL;
-	int status = read_folder(params, DATA_TRAIN, &classes, out, err);
+	SCOPED_JSON struct json *classes = NULL;
 
+	if (read_folder(params, DATA_TRAIN, &classes, out, err) < 0)
+		return -1;
 	out->count -= holdout_count(out->count, params->test_share);
-	return finish_images(out, classes, status);
+	finish_images(out, TAKE(classes));
+	return 0;
 }
 
 static int images_load(const void *params_of_format, enum data_part part, uint64_t seed,
@@ -259,25 +249,25 @@ static int images_load(const void *params_of_format, enum data_part part, uint64
 	const struct images_params *params = params_of_format;
 	const struct json *schema = params->stored.schema;
 	const char *path = params->folders[params->folders[part] ? part : DATA_TRAIN];
-	struct json *classes = NULL;
+	SCOPED_JSON struct json *classes = NULL;
 	SCOPED(dataset_release) struct dataset train = { 0 };
-	int status = 0;
 
 	if (!params->folders[part] && params->test_share == 0)
 		return 0;
-	if (schema && json_get(json_get(schema, "label"), "classes"))
-		classes = json_clone(json_get(json_get(schema, "label"), "classes"));
+	if (stored_classes(schema))
+		classes = json_clone(stored_classes(schema));
 	else if (schema)
 		return error_file(err, path, "has classes, but the model is a regression model");
-	else if (part == DATA_TEST)
-		status = read_split(params, DATA_TRAIN, seed, &classes, &train, err);
-	if (status == 0)
-		status = read_split(params, part, seed, &classes, out, err);
-	if (status == 0 && schema)
-		status = stored_scale(schema, path, out, err);
-	else if (status == 0)
+	else if (part == DATA_TEST &&
+		 read_split(params, DATA_TRAIN, seed, &classes, &train, err) < 0)
+		return -1;
+	if (read_split(params, part, seed, &classes, out, err) < 0 ||
+	    (schema && stored_scale(schema, path, out, err) < 0))
+		return -1;
+	if (!schema)
 		channels_set(&params->channels, part == DATA_TEST ? &train : out, out);
-	return finish_images(out, classes, status);
+	finish_images(out, TAKE(classes));
+	return 0;
 }
 
 /* An image, or all images below a folder, for predictions. Each record keeps its path. */
@@ -373,7 +363,7 @@ static int image_rows_next(struct rows_reader *reader, struct rows **rows, size_
 	r->rows.data.notes = buf_take(&notes);
 	if (r->records == 0)
 		return error_file(err, r->env.path, "has no JPEG or PNG images%s%.*s",
-				  r->tally.count ? ": " : "",
+				  r->tally.reasons.count ? ": " : "",
 				  (int)strcspn(r->rows.data.notes, "\n"), r->rows.data.notes);
 	return left > 0;
 }

@@ -172,8 +172,7 @@ static int find_classes(const struct npy_params *params, struct npy_labels *out,
 	struct source source = source_of(params, DATA_TRAIN, true);
 
 	if (params->stored.schema) {
-		const struct json *list =
-			json_get(json_get(params->stored.schema, "label"), "classes");
+		const struct json *list = stored_classes(params->stored.schema);
 
 		npy_labels_add_list(out, list);
 		return npy_labels_finish(out, json_size(list), err);

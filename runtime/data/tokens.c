@@ -69,9 +69,12 @@ static int tokens_read_header(const char *path, const struct mapped *file, struc
 	return 0;
 }
 
-static int find_row(const struct tokens_params *params, const char *path, const struct mapped *file,
+/* Release `file` even after a failure. */
+static int open_row(const struct tokens_params *params, const char *path, struct mapped *file,
 		    struct row *row, struct error *err)
 {
+	if (mapped_open(file, path, err) < 0)
+		return -1;
 	if (params->layout == LAYOUT_LLMC)
 		return tokens_read_header(path, file, row, err);
 	row->width = params->layout == LAYOUT_UINT16 ? 2 : 4;
@@ -83,17 +86,6 @@ static int find_row(const struct tokens_params *params, const char *path, const 
 				  "the token size",
 				  file->length);
 	return 0;
-}
-
-static int open_row(const struct tokens_params *params, const char *path, struct mapped *file,
-		    struct row *row, struct error *err)
-{
-	if (mapped_open(file, path, err) < 0)
-		return -1;
-	if (find_row(params, path, file, row, err) == 0)
-		return 0;
-	mapped_release(file);
-	return -1;
 }
 
 /* Returns 0 if the training files determine the size. */
@@ -131,13 +123,12 @@ static int count_kept(const struct tokens_params *params, size_t *kept, struct e
 	size_t total = 0;
 
 	for (size_t i = 0; params->test_share > 0 && i < paths->count; i++) {
-		struct mapped file;
+		SCOPED(mapped_release) struct mapped file = { 0 };
 		struct row row;
 
 		if (open_row(params, paths->values[i], &file, &row, err) < 0)
 			return -1;
 		total += row.count;
-		mapped_release(&file);
 	}
 	*kept = params->test_share > 0 ? (size_t)((double)total * (1 - params->test_share))
 				       : SIZE_MAX;
@@ -163,7 +154,7 @@ static int add_rows(const struct tokens_params *params, const struct opt_texts *
 
 	for (size_t i = 0; i < paths->count; i++) {
 		const char *path = paths->values[i];
-		struct mapped file;
+		SCOPED(mapped_release) struct mapped file = { 0 };
 		struct row row;
 		size_t all;
 
@@ -172,10 +163,8 @@ static int add_rows(const struct tokens_params *params, const struct opt_texts *
 		all = row.count;
 		tokens_cut(&row, kept, part);
 		kept -= all < kept ? all : kept;
-		if (row.count < all && row.count <= params->sequence.length) {
-			mapped_release(&file); /* the rest of a file may be too short */
-			continue;
-		}
+		if (row.count < all && row.count <= params->sequence.length)
+			continue; /* the rest of a file may be too short */
 		if (sequence_add(&params->sequence, part, path, &file, &row, out, err) < 0 ||
 		    (!counted && row_check(&row, out->vocabulary, path, err) < 0))
 			return -1;

@@ -6,6 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/numbers.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/eval_metrics.h"
 #include "lib/system/log.h"
 #include "runtime/data/core/data.h"
@@ -117,16 +118,6 @@ struct parts {
 	struct loader *loader;
 };
 
-static int evaluate_load(struct parts *parts, const struct job *job, struct error *err)
-{
-	if (frozen_load(&parts->frozen, job, err) < 0 ||
-	    dataset_load(&job->data, job->params.seed, NULL, &parts->test, err) < 0)
-		return -1;
-	if (parts->test.count == 0)
-		return error_set(err, "the recipe has no test data; pass a test file with --data");
-	return 0;
-}
-
 static int evaluate_build(struct parts *parts, const struct job *job, const char *path,
 			  struct error *err)
 {
@@ -180,37 +171,41 @@ static struct json *regression_pairs(const struct parts *parts)
 int evaluate_builtin(struct evaluation *out, const struct job *job, const char *path,
 		     struct error *err)
 {
-	struct parts parts = { 0 };
+	SCOPED(parts_release) struct parts parts = { 0 };
 	const struct frozen *frozen = &parts.frozen;
-	int status = -1;
+	const struct dataset *train = &frozen->train, *test = &parts.test;
+	const struct json *names;
+	bool single;
 
-	if (evaluate_load(&parts, job, err) == 0 && evaluate_build(&parts, job, path, err) == 0) {
-		/* The training split may consist of metadata alone. */
-		bool labelled = parts.test.targets, single = labelled && parts.test.labels == 1;
-		const struct json *names =
-			json_get(json_get(frozen->train.schema, "label"), "classes");
-
-		*out = (struct evaluation){ .samples = parts.test.count,
-					    .parameters = model_count(frozen->model),
-					    .accuracy = frozen->train.classes > 0,
-					    .regression = labelled && frozen->train.classes == 0,
-					    .names = names ? json_clone(names) : NULL,
-					    .majority = majority_of(&frozen->train, &parts.test) };
-		out->perplexity = evaluate_has_perplexity(frozen->model, &frozen->train);
-		class_scores_new(&out->classes, single ? frozen->train.classes : 0, true);
-		out->score = evaluate(frozen->model, frozen->weight, parts.loader, 0,
-				      parts.test.count, &out->classes);
-		out->score.loss_sum *= dataset_loss_scale(&frozen->train);
-		out->mean_loss = dataset_mean_loss(&frozen->train, &parts.test);
-		out->label_variance = dataset_label_variance(&frozen->train, &parts.test);
-		out->pairs = out->regression && single ? regression_pairs(&parts) : NULL;
-		log_warn_lines(parts.test.notes, LOG_ALWAYS);
-		status = model_check(frozen->model, err);
-		if (status < 0)
-			evaluation_release(out);
-	}
-	parts_release(&parts);
-	return status;
+	if (frozen_load(&parts.frozen, job, err) < 0 ||
+	    dataset_load(&job->data, job->params.seed, NULL, &parts.test, err) < 0)
+		return -1;
+	if (test->count == 0)
+		return error_set(err, "the recipe has no test data; pass a test file with --data");
+	if (evaluate_build(&parts, job, path, err) < 0)
+		return -1;
+	/* The training split may consist of metadata alone. */
+	single = test->targets && test->labels == 1;
+	names = json_get(json_get(train->schema, "label"), "classes");
+	*out = (struct evaluation){ .samples = test->count,
+				    .parameters = model_count(frozen->model),
+				    .accuracy = train->classes > 0,
+				    .regression = test->targets && train->classes == 0,
+				    .names = names ? json_clone(names) : NULL,
+				    .majority = majority_of(train, test) };
+	out->perplexity = evaluate_has_perplexity(frozen->model, train);
+	class_scores_new(&out->classes, single ? train->classes : 0, true);
+	out->score = evaluate(frozen->model, frozen->weight, parts.loader, 0, test->count,
+			      &out->classes);
+	out->score.loss_sum *= dataset_loss_scale(train);
+	out->mean_loss = dataset_mean_loss(train, test);
+	out->label_variance = dataset_label_variance(train, test);
+	out->pairs = out->regression && single ? regression_pairs(&parts) : NULL;
+	log_warn_lines(test->notes, LOG_ALWAYS);
+	if (model_check(frozen->model, err) == 0)
+		return 0;
+	evaluation_release(out);
+	return -1;
 }
 
 void evaluation_add_json(struct json *json, const struct evaluation *evaluation, bool validation)

@@ -224,19 +224,17 @@ static int emit(const struct predictor *p, const struct buf *lines)
 static int write_predictions(struct writing *w, struct error *err)
 {
 	struct predictor *p = w->p;
-	int status = 0;
 
-	w->failed = xcalloc(p->threads, sizeof(*w->failed));
 	thread_pool_run(p->frozen.pool, p->threads, write_part, w);
-	for (size_t i = 0; status == 0 && i < p->threads; i++) {
-		status = emit(p, &p->lines[i]);
-		if (status == 0 && w->failed[i])
-			status = error_set(
+	for (size_t i = 0; i < p->threads; i++) {
+		if (emit(p, &p->lines[i]))
+			return 1;
+		if (w->failed[i])
+			return error_set(
 				err, "the model's output is NaN or infinite; training may have "
 				     "diverged, or the sample is far outside the training data");
 	}
-	free(w->failed);
-	return status;
+	return 0;
 }
 
 static int predict_batch(struct predictor *p, const struct rows *rows, size_t first,
@@ -244,7 +242,8 @@ static int predict_batch(struct predictor *p, const struct rows *rows, size_t fi
 {
 	size_t left = rows->data.count - first;
 	struct score ignored;
-	struct writing writing = { .p = p, .rows = rows, .first = first };
+	SCOPED_FREE bool *failed = xcalloc(p->threads, sizeof(*failed));
+	struct writing writing = { .p = p, .rows = rows, .first = first, .failed = failed };
 
 	p->batch.count = p->batch.total = left < p->most ? left : p->most;
 	for (size_t i = 0; i < p->batch.count; i++)

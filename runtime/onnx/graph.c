@@ -84,14 +84,6 @@ static char *new_name(struct graph *graph, const char *prefix)
 	return graph_text(graph, name);
 }
 
-static Onnx__Shape__Dim *new_dim(struct graph *graph)
-{
-	Onnx__Shape__Dim *dim = graph_memory(graph, sizeof(*dim));
-
-	onnx__shape__dim__init(dim);
-	return dim;
-}
-
 static Onnx__Value *new_value(struct graph *graph, const char *name, const struct shape *shape,
 			      Onnx__Tensor__Type type)
 {
@@ -106,11 +98,13 @@ static Onnx__Value *new_value(struct graph *graph, const char *name, const struc
 	onnx__shape__init(dims);
 	dims->dim = graph_memory(graph, (shape->rank + 1) * sizeof(*dims->dim));
 	dims->n_dim = shape->rank + 1;
-	dims->dim[0] = new_dim(graph);
+	for (size_t i = 0; i < dims->n_dim; i++) {
+		dims->dim[i] = graph_memory(graph, sizeof(**dims->dim));
+		onnx__shape__dim__init(dims->dim[i]);
+	}
 	dims->dim[0]->value_case = ONNX__SHAPE__DIM__VALUE_DIM_PARAM;
 	dims->dim[0]->dim_param = graph_text(graph, "batch");
 	for (size_t i = 0; i < shape->rank; i++) {
-		dims->dim[i + 1] = new_dim(graph);
 		dims->dim[i + 1]->value_case = ONNX__SHAPE__DIM__VALUE_DIM_VALUE;
 		dims->dim[i + 1]->dim_value = (int64_t)shape->dim[i];
 	}

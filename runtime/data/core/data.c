@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/bytes.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -202,11 +203,7 @@ static struct sparse_row sparse_row(const struct sparse_rows *rows, size_t sampl
 
 static float token(const uint8_t *at, size_t width)
 {
-	uint32_t id = at[0];
-
-	for (size_t i = 1; i < width; i++)
-		id |= (uint32_t)at[i] << 8 * i;
-	return (float)id;
+	return (float)(uint32_t)bytes_integer(at, width, false);
 }
 
 /* The target of each token is the next one, so all but the first and last token are input and

@@ -12,6 +12,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/fields.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -29,6 +30,13 @@ struct span {
 	uint64_t length;
 	struct spool *spool; /* contains the array, at `offset`; may be NULL */
 	uint64_t offset;
+};
+
+static const struct field numbers[] = {
+	FIELD(dataset, stride),	      FIELD(dataset, token_width),
+	FIELD(dataset, labels),	      FIELD(dataset, classes),
+	FIELD(dataset, vocabulary),   FIELD(dataset, target_shift),
+	FIELD(dataset, target_scale), { 0 },
 };
 
 static size_t stored_samples(const struct dataset *data)
@@ -114,13 +122,7 @@ static void put_fields(struct buf *out, const struct dataset *data)
 	wire_put_u64(out, data->shape.rank);
 	for (size_t i = 0; i < SHAPE_DIMS; i++)
 		wire_put_u64(out, data->shape.dim[i]);
-	wire_put_u64(out, data->stride);
-	wire_put_u64(out, data->token_width);
-	wire_put_u64(out, data->labels);
-	wire_put_u64(out, data->classes);
-	wire_put_u64(out, data->vocabulary);
-	wire_put_f64(out, data->target_shift);
-	wire_put_f64(out, data->target_scale);
+	fields_put(out, numbers, data);
 	wire_put_text(out, data->notes ? data->notes : "");
 	if (data->schema)
 		json_print(data->schema, 0, &schema);
@@ -167,13 +169,7 @@ static void get_fields(struct wire *wire, struct dataset *out)
 	out->shape.rank = wire_get_u64(wire);
 	for (size_t i = 0; i < SHAPE_DIMS; i++)
 		out->shape.dim[i] = wire_get_u64(wire);
-	out->stride = wire_get_u64(wire);
-	out->token_width = wire_get_u64(wire);
-	out->labels = wire_get_u64(wire);
-	out->classes = wire_get_u64(wire);
-	out->vocabulary = wire_get_u64(wire);
-	out->target_shift = wire_get_f64(wire);
-	out->target_scale = wire_get_f64(wire);
+	fields_get(out, numbers, wire);
 	out->notes = wire_get_text(wire);
 	schema = wire_get_bytes(wire, &length);
 	out->schema = length ? json_parse(schema, length, IGNORE_ERROR) : NULL;

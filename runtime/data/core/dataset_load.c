@@ -211,8 +211,9 @@ static int load_parsed(struct conversion *c, struct dataset *const splits[2], st
 }
 
 static int load_splits(const struct part *format, uint64_t seed, bool uncached,
-		       struct dataset *const splits[2], struct error *err)
+		       struct dataset *train, struct dataset *test, struct error *err)
 {
+	struct dataset *const splits[2] = { train, test };
 	struct conversion c = { .format = PART_AS(format, struct data_format),
 				.params = format->params,
 				.seed = seed,
@@ -236,17 +237,13 @@ static int load_splits(const struct part *format, uint64_t seed, bool uncached,
 int dataset_load(const struct part *format, uint64_t seed, struct dataset *train,
 		 struct dataset *test, struct error *err)
 {
-	struct dataset *const splits[2] = { train, test };
-
-	return load_splits(format, seed, false, splits, err);
+	return load_splits(format, seed, false, train, test, err);
 }
 
 int dataset_load_uncached(const struct part *format, uint64_t seed, struct dataset *train,
 			  struct dataset *test, struct error *err)
 {
-	struct dataset *const splits[2] = { train, test };
-
-	return load_splits(format, seed, true, splits, err);
+	return load_splits(format, seed, true, train, test, err);
 }
 
 int dataset_describe(const struct part *format, uint64_t seed, struct dataset *out,

@@ -131,7 +131,7 @@ static int check_length(const struct npy_file *out, uint64_t bytes, struct error
 /* `bytes` is the size of the whole file, of which out->file may hold only the start. */
 static int parse(struct npy_file *out, uint64_t bytes, struct error *err)
 {
-	struct wire wire = wire_reader(out->file.bytes, out->file.length);
+	struct wire wire;
 	size_t length, start;
 	SCOPED_FREE char *header = NULL;
 

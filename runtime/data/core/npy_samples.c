@@ -47,15 +47,14 @@ static size_t sample_bytes(const struct npy_file *x)
 	return features_of(x) * (holds_bytes(x) ? 1 : sizeof(float));
 }
 
-/* [count][28][28] is one plane per sample: {1, 28, 28}. */
-static struct shape sample_shape(const struct npy_file *x)
+struct shape npy_samples_shape(const size_t *dim, size_t rank)
 {
 	struct shape shape = { 0 };
 
-	if (x->rank == 3 || x->rank == 1)
+	if (rank == 3 || rank == 1)
 		shape.dim[shape.rank++] = 1;
-	for (size_t i = 1; i < x->rank; i++)
-		shape.dim[shape.rank++] = x->dim[i];
+	for (size_t i = 1; i < rank; i++)
+		shape.dim[shape.rank++] = dim[i];
 	return shape;
 }
 
@@ -273,7 +272,7 @@ size_t npy_samples_rounded(const struct npy_file *x, size_t *first)
 
 static int take_shape(struct dataset *out, const struct npy_file *x, struct error *err)
 {
-	struct shape shape = sample_shape(x);
+	struct shape shape = npy_samples_shape(x->dim, x->rank);
 
 	if (npy_file_has_text(x))
 		return npy_file_error(

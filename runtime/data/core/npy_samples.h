@@ -8,6 +8,8 @@ struct dataset;
 struct error;
 struct npy_file;
 
+/* Returns the shape of one sample of an array. [count][28][28] is one plane: {1, 28, 28}. */
+struct shape npy_samples_shape(const size_t *dim, size_t rank);
 /* Makes the last axis of an array of images the first axis of each sample. Moves no data. */
 void npy_samples_move_channels(struct npy_file *x);
 /* Appends the samples, and may take over x->file. Bytes and float32 in C order are used in place;

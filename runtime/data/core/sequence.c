@@ -45,25 +45,6 @@ int row_check(const struct row *row, size_t vocabulary, const char *path, struct
 	return 0;
 }
 
-static int sequence_check(const struct sequence_params *params, enum data_part part,
-			  const char *path, const struct row *row, const struct dataset *out,
-			  struct error *err)
-{
-	if (row->count == 0)
-		return error_file(err, path, "is empty");
-	if (row->count <= params->length)
-		return error_file(err, path,
-				  "has only %zu %stokens, but needs more than the context "
-				  "length of %zu; reduce data.context or add data",
-				  row->count, part == DATA_TEST ? "test " : "", params->length);
-	if (out->token_width && out->token_width != row->width)
-		return error_file(
-			err, path,
-			"has %zu-byte tokens, but the previous files have %zu-byte tokens",
-			row->width, out->token_width);
-	return 0;
-}
-
 void sequence_describe(const struct sequence_params *params, struct dataset *out)
 {
 	out->shape = (struct shape){ .dim = { params->length }, .rank = 1 };
@@ -77,14 +58,23 @@ int sequence_add(const struct sequence_params *params, enum data_part part, cons
 {
 	size_t stride = params->stride && part == DATA_TRAIN ? params->stride : params->length;
 
-	if (sequence_check(params, part, path, row, out, err) < 0) {
-		mapped_release(file);
-		return -1;
-	}
+	if (row->count == 0)
+		return error_file(err, path, "is empty");
+	if (row->count <= params->length)
+		return error_file(err, path,
+				  "has only %zu %stokens, but needs more than the context "
+				  "length of %zu; reduce data.context or add data",
+				  row->count, part == DATA_TEST ? "test " : "", params->length);
+	if (out->token_width && out->token_width != row->width)
+		return error_file(
+			err, path,
+			"has %zu-byte tokens, but the previous files have %zu-byte tokens",
+			row->width, out->token_width);
 	sequence_describe(params, out);
 	out->token_width = row->width;
 	out->stride = stride * row->width;
 	dataset_add_file(out, file, row->start, out->count);
+	*file = (struct mapped){ 0 };
 	out->count += (row->count - params->length - 1) / stride + 1;
 	if (out->count > UINT32_MAX)
 		return error_file(err, path, "yields more than %u samples; increase data.stride",

@@ -39,7 +39,7 @@ uint32_t row_largest(const struct row *row);
 /* Checks that all tokens are below `vocabulary`. */
 int row_check(const struct row *row, size_t vocabulary, const char *path, struct error *err);
 
-/* Adds the sequences of `row`, which points into *file, and takes ownership of *file. */
+/* Adds the sequences of `row`, which points into *file, and moves *file to `out`. */
 int sequence_add(const struct sequence_params *params, enum data_part part, const char *path,
 		 struct mapped *file, const struct row *row, struct dataset *out,
 		 struct error *err);

@@ -14,7 +14,6 @@
 #include "runtime/device/rng.h"
 
 struct shard {
-	bool iid;
 	int rank, world;
 	uint64_t seed;
 	size_t first, share,
@@ -139,7 +138,6 @@ struct shard *shard_new(const struct shard_params *params, const struct dataset 
 	size_t block = order_block(dataset, (enum shuffle)params->shuffle);
 
 	assert(dataset->count > 0 && batch > 0 && rank < world);
-	shard->iid = params->kind == SHARD_IID || (params->kind == SHARD_HOSTS && !dataset->pooled);
 	shard->rank = rank;
 	shard->world = world;
 	shard->seed = seed;
@@ -148,7 +146,7 @@ struct shard *shard_new(const struct shard_params *params, const struct dataset 
 	shard->most = shard->share;
 	shard->steps = shard_steps(samples, shard->total, false);
 	shard->last = samples - (shard->steps - 1) * shard->total;
-	if (shard->iid) {
+	if (params->kind == SHARD_IID || (params->kind == SHARD_HOSTS && !dataset->pooled)) {
 		shard->count = dataset->count;
 	} else if (dataset->pooled) {
 		take_host_part(shard, dataset, block);
@@ -163,7 +161,7 @@ struct shard *shard_new(const struct shard_params *params, const struct dataset 
 				       .count = shard->count,
 				       .block = block,
 				       .seed = seed,
-				       .stream = shard->iid ? 0 : (uint64_t)rank + 1 };
+				       .stream = shard->sizes ? (uint64_t)rank + 1 : 0 };
 	shard->step = xcalloc(shard->share, sizeof(*shard->step));
 	return shard;
 }
@@ -233,7 +231,7 @@ const uint32_t *shard_step(struct shard *shard, size_t step, size_t *count, size
 
 	*total = of_epoch + 1 < shard->steps ? shard->total : shard->last;
 	*count = shard_part_of(shard, epoch, *total, first);
-	if (!shard->iid) {
+	if (shard->sizes) {
 		draw_own(shard, step, *count);
 		return shard->step;
 	}

@@ -46,10 +46,9 @@ static void assign_label(struct image_folder *folder, size_t i, struct sort_key 
 		folder->loose++;
 		return;
 	}
-	if (compare_prefixes(last, strlen(last), key.name, key.class_length) != 0) {
-		folder->classes = xgrow(folder->classes, count, sizeof(*folder->classes));
-		folder->classes[folder->class_count++] = xstrndup(key.name, key.class_length);
-	}
+	if (compare_prefixes(last, strlen(last), key.name, key.class_length) != 0)
+		ARRAY_APPEND(folder->classes, folder->class_count,
+			     xstrndup(key.name, key.class_length));
 	folder->labels[i] = (uint32_t)(folder->class_count - 1);
 }
 

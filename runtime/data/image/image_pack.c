@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/bytes.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
@@ -170,8 +171,7 @@ static bool parse_trailer(struct image_pack *out, struct wire wire)
 	size_t classes = wire_get_u32(&wire);
 
 	for (size_t i = 0; i < classes && !wire.failed; i++) {
-		out->classes = xgrow(out->classes, i, sizeof(*out->classes));
-		out->classes[out->class_count++] = wire_get_text(&wire);
+		ARRAY_APPEND(out->classes, out->class_count, wire_get_text(&wire));
 		if (i > 0 && strcmp(out->classes[i - 1], out->classes[i]) >= 0)
 			return false;
 	}
@@ -208,9 +208,7 @@ bool image_pack_parse(struct image_pack *out, const uint8_t *bytes, size_t lengt
 
 size_t image_pack_label(const struct image_pack *pack, size_t sample)
 {
-	struct wire wire = wire_reader(pack->labels + sample * LABEL, LABEL);
-
-	return wire_get_u32(&wire);
+	return bytes_integer(pack->labels + sample * LABEL, LABEL, false);
 }
 
 void image_pack_release(struct image_pack *pack)

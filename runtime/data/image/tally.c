@@ -9,11 +9,6 @@
 #include "lib/base/utf8.h"
 #include "runtime/data/image/picture.h"
 
-struct tally_row {
-	char *reason, *example;
-	size_t files;
-};
-
 static const char *const trait_reasons[PICTURE_TRAITS] = {
 	[PICTURE_TRANSPARENT] = "with transparency, blended with data.background",
 	[PICTURE_DEEP] = "with 16-bit values, reduced to their upper 8 bits",
@@ -23,16 +18,13 @@ static const char *const trait_reasons[PICTURE_TRAITS] = {
 
 void tally_add(struct tally *tally, const char *reason, const char *example)
 {
-	size_t i = 0;
+	uint32_t id = vocabulary_add(&tally->reasons, reason, strlen(reason));
 
-	while (i < tally->count && strcmp(tally->rows[i].reason, reason) != 0)
-		i++;
-	if (i == tally->count) {
-		tally->rows = xgrow(tally->rows, tally->count++, sizeof(*tally->rows));
-		tally->rows[i] = (struct tally_row){ xstrdup(reason), xstrdup(example) };
-		utf8_mask_controls(tally->rows[i].example);
-	}
-	tally->rows[i].files++;
+	if (tally->reasons.words[id].times > 1)
+		return;
+	tally->examples = xgrow(tally->examples, id, sizeof(*tally->examples));
+	tally->examples[id] = xstrdup(example);
+	utf8_mask_controls(tally->examples[id]);
 }
 
 void tally_add_picture(struct tally *tally, const struct picture *picture, const char *name)
@@ -53,20 +45,17 @@ void tally_add_picture(struct tally *tally, const struct picture *picture, const
 
 void tally_print(const struct tally *tally, struct buf *out)
 {
-	for (size_t i = 0; i < tally->count; i++) {
-		const struct tally_row *row = &tally->rows[i];
+	for (size_t i = 0; i < tally->reasons.count; i++) {
+		const struct word *row = &tally->reasons.words[i];
 
-		buf_addf(out, "%zu file%s %s ('%s'%s)\n", row->files, row->files == 1 ? "" : "s",
-			 row->reason, row->example, row->files == 1 ? "" : ", ...");
+		buf_addf(out, "%zu file%s %s ('%s'%s)\n", row->times, row->times == 1 ? "" : "s",
+			 row->text, tally->examples[i], row->times == 1 ? "" : ", ...");
 	}
 }
 
 void tally_release(struct tally *tally)
 {
-	for (size_t i = 0; i < tally->count; i++) {
-		free(tally->rows[i].reason);
-		free(tally->rows[i].example);
-	}
-	free(tally->rows);
+	texts_free(tally->examples, tally->reasons.count);
+	vocabulary_release(&tally->reasons);
 	*tally = (struct tally){ 0 };
 }

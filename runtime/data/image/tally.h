@@ -2,16 +2,15 @@
 #ifndef DSTRAIN_RUNTIME_DATA_IMAGE_TALLY_H
 #define DSTRAIN_RUNTIME_DATA_IMAGE_TALLY_H
 
-#include <stddef.h>
+#include "runtime/data/text/vocabulary.h"
 
 struct buf;
 struct picture;
-struct tally_row;
 
 /* Zeroed is valid and empty. */
 struct tally {
-	struct tally_row *rows;
-	size_t count;
+	struct vocabulary reasons;
+	char **examples; /* [reasons.count] */
 };
 
 /* Counts a file for which `reason` holds; `example` is reported for the first such file. */

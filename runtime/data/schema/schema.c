@@ -68,14 +68,6 @@ struct json *schema_of_samples(const struct dataset *dataset, const struct label
 	return json;
 }
 
-static void describe_outputs(const struct json *label, struct dataset *out)
-{
-	out->labels = 1;
-	out->classes = json_size(json_get(label, "classes"));
-	out->target_shift = json_get_real(label, "shift", 0);
-	out->target_scale = json_get_real(label, "scale", 0);
-}
-
 static void describe_channels(const struct json *channels, struct dataset *out)
 {
 	size_t count = json_size(channels);
@@ -102,6 +94,7 @@ int schema_describe(const struct json *schema, struct dataset *out, struct error
 {
 	const struct json *shape = json_get(schema, "shape"), *inputs = json_get(schema, "inputs");
 	const struct json *channels = json_get(schema, "channels");
+	const struct json *label = json_get(schema, "label");
 
 	*out = (struct dataset){ .shape = { .dim = { json_size(inputs) }, .rank = 1 } };
 	if (shape && json_size(shape) <= SHAPE_DIMS)
@@ -113,7 +106,10 @@ int schema_describe(const struct json *schema, struct dataset *out, struct error
 		return error_set(
 			err,
 			"the model file is corrupt: its description of the input data is invalid");
-	describe_outputs(json_get(schema, "label"), out);
+	out->labels = 1;
+	out->classes = json_size(json_get(label, "classes"));
+	out->target_shift = json_get_real(label, "shift", 0);
+	out->target_scale = json_get_real(label, "scale", 0);
 	describe_channels(channels, out);
 	out->stride = channels && !json_get_bool(schema, "floats", false);
 	if (json_get_bool(schema, "sparse", false) || counts_words(inputs))

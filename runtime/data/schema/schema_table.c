@@ -157,14 +157,14 @@ static void write_column(struct json *to, const char *key, const struct schema_t
 }
 
 /* Lists the columns of a kind; CELL_OMITTED: all columns. */
-static struct json *write_columns(const struct schema_table *schema, enum cell_kind kind)
+static void write_columns(struct json *to, const char *key, const struct schema_table *schema,
+			  enum cell_kind kind)
 {
-	struct json *list = json_array_new();
+	struct json *list = json_add_array(to, key);
 
 	for (size_t i = 0; i < schema->width; i++)
 		if (kind == CELL_OMITTED || schema->columns[i].kind == kind)
 			write_column(list, NULL, schema, &schema->columns[i]);
-	return list;
 }
 
 static void write_number(struct json *inputs, const struct schema_table *schema,
@@ -202,9 +202,9 @@ static void write_words(struct json *inputs, const struct schema_table *schema,
 	}
 }
 
-static struct json *write_inputs(const struct schema_table *schema)
+static void write_inputs(struct json *to, const struct schema_table *schema)
 {
-	struct json *inputs = json_array_new();
+	struct json *inputs = json_add_array(to, "inputs");
 
 	for (size_t i = 0; i < schema->feature_count; i++) {
 		const struct column *column = schema->features[i];
@@ -215,12 +215,11 @@ static struct json *write_inputs(const struct schema_table *schema)
 			write_words(inputs, schema, column);
 	}
 	write_words(inputs, schema, NULL);
-	return inputs;
 }
 
-static struct json *write_label(const struct schema_table *schema)
+static void write_label(struct json *to, const struct schema_table *schema)
 {
-	struct json *label = json_object_new();
+	struct json *label = json_add_object(to, "label");
 	const char *unit = schema->label->unit.text;
 
 	write_column(label, "column", schema, schema->label);
@@ -232,7 +231,6 @@ static struct json *write_label(const struct schema_table *schema)
 		json_add_real(label, "shift", schema->target_shift);
 		json_add_real(label, "scale", schema->target_scale);
 	}
-	return label;
 }
 
 /* Plain numbers need no record, so that they give the same schema in every file format. */
@@ -250,15 +248,15 @@ struct json *schema_table_json(const struct schema_table *schema)
 {
 	struct json *json = json_object_new();
 
-	json_add(json, "label", write_label(schema));
-	json_add(json, "inputs", write_inputs(schema));
+	write_label(json, schema);
+	write_inputs(json, schema);
 	if (schema->texts.count)
-		json_add(json, "texts", write_columns(schema, CELL_TEXT));
+		write_columns(json, "texts", schema, CELL_TEXT);
 	if (schema->ngrams)
 		json_add_count(json, "ngrams", schema->ngrams);
 	if (schema->normalises)
 		json_add_bool(json, "normalise", true);
-	json_add(json, "columns", write_columns(schema, CELL_OMITTED));
+	write_columns(json, "columns", schema, CELL_OMITTED);
 	write_separators(json, schema->dialect);
 	if (schema->na_values.count)
 		json_add_texts(json, "na_values", schema->na_values.values,

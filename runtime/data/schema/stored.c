@@ -46,7 +46,7 @@ int stored_load_train(const struct part *format, uint64_t seed, struct dataset *
 	return 0;
 }
 
-static const struct json *classes_of(const struct json *schema)
+const struct json *stored_classes(const struct json *schema)
 {
 	return json_get(json_get(schema, "label"), "classes");
 }
@@ -75,7 +75,7 @@ const char *stored_difference(const struct json *a, const struct json *b)
 
 	if (members_differ(a, b, "characters") || members_differ(a, b, "tokens_sha256"))
 		return "vocabulary";
-	if (values_differ(classes_of(a), classes_of(b)))
+	if (values_differ(stored_classes(a), stored_classes(b)))
 		return "classes";
 	for (size_t i = 0; i < json_size(one); i++)
 		if (members_differ(json_at(one, i), json_at(two, i), "column") ||
@@ -87,14 +87,9 @@ const char *stored_difference(const struct json *a, const struct json *b)
 	return NULL;
 }
 
-size_t stored_class_count(const struct stored_schema *stored, size_t fallback)
-{
-	return stored->schema ? json_size(classes_of(stored->schema)) : fallback;
-}
-
 void stored_labels_read(struct opt_texts *out, const struct json *schema)
 {
-	const struct json *classes = classes_of(schema);
+	const struct json *classes = stored_classes(schema);
 	bool named = json_text(json_at(classes, 0));
 
 	*out = (struct opt_texts){ .values = xcalloc(json_size(classes), sizeof(*out->values)) };
@@ -135,9 +130,8 @@ int stored_scale(const struct json *schema, const char *path, struct dataset *sa
 			   "has a different sample shape or dtype than the model expects");
 		return error_set_kind(err, ERROR_SHAPE);
 	}
-	samples->scale = model.scale;
-	samples->shift = model.shift;
-	model.scale = model.shift = NULL;
+	samples->scale = TAKE(model.scale);
+	samples->shift = TAKE(model.shift);
 	samples->target_shift = model.target_shift;
 	samples->target_scale = model.target_scale;
 	for (size_t i = 0; model.target_scale > 0 && i < samples->count; i++)

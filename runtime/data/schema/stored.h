@@ -25,8 +25,7 @@ const char *stored_difference(const struct json *a, const struct json *b);
 int stored_load_train(const struct part *format, uint64_t seed, struct dataset *out,
 		      struct error *err);
 
-/* Returns the number of classes of the schema, or `fallback` if there is no schema. */
-size_t stored_class_count(const struct stored_schema *stored, size_t fallback);
+const struct json *stored_classes(const struct json *schema); /* a list; NULL for regression */
 
 /* Lists one label for each class of the schema; none for regression. */
 void stored_labels_read(struct opt_texts *out, const struct json *schema);

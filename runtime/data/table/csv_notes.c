@@ -196,17 +196,15 @@ static int find_unknown(struct unknown *unknown, const struct frame *test,
 {
 	const struct vocabulary *found = unknown->found;
 	bool any = false;
-	int status;
+	SCOPED_FREE bool *is_unknown = xcalloc(found->count, sizeof(*is_unknown));
 
-	unknown->is_unknown = xcalloc(found->count, sizeof(*unknown->is_unknown));
+	unknown->is_unknown = is_unknown;
 	for (size_t i = 0; i < found->count; i++)
 		if (schema_table_category(schema, slot, found->words[i].text) == VOCABULARY_NONE)
 			any = unknown->is_unknown[i] = true;
-	status = any ? frame_each(test, test->numbers + FIELD_CATEGORY + slot, count_unknown,
-				  unknown, err)
-		     : 0;
-	free(unknown->is_unknown);
-	return status;
+	if (!any)
+		return 0;
+	return frame_each(test, test->numbers + FIELD_CATEGORY + slot, count_unknown, unknown, err);
 }
 
 void csv_note_unseen_end(size_t columns, struct buf *notes)
@@ -312,7 +310,7 @@ int csv_note_row_numbers(const struct frame *train, const struct schema_table *s
 			continue;
 		buf_addf(notes, "'%s': %s looks like a row number; to ignore it, set data.omit: ",
 			 train->path, show(train, i).text);
-		if (column->name && column->name[0])
+		if (column_has_name(column))
 			buf_addf(notes, "%s\n", column->name);
 		else
 			buf_addf(notes, "%zu\n", i + 1);

@@ -320,7 +320,7 @@ static void find_decimal(struct csv_rows *r)
 	if (notes.length && !r->doubted)
 		buf_add(&r->notes, notes.data, notes.length);
 	r->doubted = r->doubted || notes.length;
-	table_layout_free_first(&layout);
+	records_free(layout.first, layout.first_count);
 }
 
 /* Warns about the first slice with unseen categories. */
@@ -410,9 +410,10 @@ static int csv_rows_next(struct rows_reader *reader, struct rows **rows, size_t 
 	return *count > 0;
 }
 
-int csv_rows_open(const struct table_params *params, const struct rows_env *env,
+int csv_rows_open(const void *params_of_format, const struct rows_env *env,
 		  struct rows_reader **out, struct error *err)
 {
+	const struct table_params *params = csv_table_params(params_of_format);
 	struct csv_rows *r = xcalloc(1, sizeof(*r));
 
 	r->base = (struct rows_reader){ .next = csv_rows_next, .close = csv_rows_close };

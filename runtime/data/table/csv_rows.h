@@ -3,11 +3,10 @@
 #define DSTRAIN_RUNTIME_DATA_TABLE_CSV_ROWS_H
 
 struct error;
-struct table_params;
 struct rows_env;
 struct rows_reader;
 
-int csv_rows_open(const struct table_params *params, const struct rows_env *env,
+int csv_rows_open(const void *params_of_format, const struct rows_env *env,
 		  struct rows_reader **out, struct error *err);
 
 #endif

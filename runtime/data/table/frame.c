@@ -36,7 +36,7 @@ static void free_rows(struct frame_rows *rows)
 		return;
 	for (size_t i = 0; i < rows->string_count; i++)
 		vocabulary_release(&rows->strings[i]);
-	row_store_release(&rows->store);
+	free(rows->store.blocks);
 	free(rows->strings);
 	free(rows->kinds);
 	free(rows->label_places);
@@ -96,15 +96,10 @@ void frame_split(struct frame *frame, const bool *held, struct frame *out)
 {
 	size_t stored = frame->rows->store.count;
 
-	*out = (struct frame){ .path = frame->path,
-			       .columns = frame->columns,
-			       .width = frame->width,
-			       .numbers = frame->numbers,
-			       .words = frame->words,
-			       .rows = frame->rows,
-			       .members = xcalloc(stored / 64 + 1, sizeof(*out->members)),
-			       .dialect = frame->dialect,
-			       .borrows = true };
+	*out = *frame;
+	out->members = xcalloc(stored / 64 + 1, sizeof(*out->members));
+	out->count = 0;
+	out->borrows = true;
 	for (size_t row = 0; row < stored; row++)
 		if (row_is_member(frame->members, row) && *held++) {
 			frame_drop_row(frame, row);

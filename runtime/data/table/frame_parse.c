@@ -48,6 +48,9 @@ struct frame_slice {
 	size_t string_count;
 	size_t *label_lines; /* first line of each class label */
 	struct buf packed;   /* stored form of the numeric columns */
+	size_t changes;	     /* as in struct parse, when the slice was parsed */
+	int status;
+	struct error err;
 };
 
 /* Splits slice->text into fields. */
@@ -320,7 +323,6 @@ static void frame_slice_release(struct frame_slice *slice)
 	row_block_release(&slice->block);
 	release_strings(slice);
 	buf_release(&slice->packed);
-	*slice = (struct frame_slice){ 0 };
 }
 
 struct parse {
@@ -334,12 +336,7 @@ struct parse {
 	double start;	/* conversion->done before this file */
 	uint64_t memory;
 	bool estimated;
-	struct parse_thread {
-		struct frame_slice slice;
-		size_t changes; /* when the slice was parsed */
-		int status;
-		struct error err;
-	} threads[ROW_THREADS];
+	struct frame_slice slices[ROW_THREADS];
 };
 
 static int take_slice(void *arg, size_t thread, struct error *err)
@@ -348,15 +345,14 @@ static int take_slice(void *arg, size_t thread, struct error *err)
 	int got;
 
 	pthread_mutex_lock(&parse->reader_lock);
-	got = table_reader_next(parse->reader, &parse->threads[thread].slice.text, 1, err);
+	got = table_reader_next(parse->reader, &parse->slices[thread].text, 1, err);
 	pthread_mutex_unlock(&parse->reader_lock);
 	return got;
 }
 
-static void parse_from_state(struct parse *parse, struct parse_thread *own)
+static void parse_from_state(struct parse *parse, struct frame_slice *slice)
 {
 	const struct frame *file = parse->file;
-	struct frame_slice *slice = &own->slice;
 
 	if (!slice->columns)
 		slice->columns = xcalloc(file->width, sizeof(*slice->columns));
@@ -364,9 +360,9 @@ static void parse_from_state(struct parse *parse, struct parse_thread *own)
 	pthread_mutex_lock(&parse->state_lock);
 	memcpy(slice->columns, file->columns, file->width * sizeof(*slice->columns));
 	slice->rules.decimal = file->dialect.decimal;
-	own->changes = parse->changes;
+	slice->changes = parse->changes;
 	pthread_mutex_unlock(&parse->state_lock);
-	own->status = frame_slice_parse(slice, file, parse->source, &own->err);
+	slice->status = frame_slice_parse(slice, file, parse->source, &slice->err);
 }
 
 static int parse_slice(void *arg, size_t thread, struct error *err)
@@ -374,8 +370,8 @@ static int parse_slice(void *arg, size_t thread, struct error *err)
 	struct parse *parse = arg;
 
 	(void)err;
-	frame_slice_split(&parse->threads[thread].slice, parse->file->width);
-	parse_from_state(parse, &parse->threads[thread]);
+	frame_slice_split(&parse->slices[thread], parse->file->width);
+	parse_from_state(parse, &parse->slices[thread]);
 	return 0;
 }
 
@@ -522,15 +518,14 @@ static int report_progress(struct parse *parse, const struct frame_slice *slice,
 static int store_slice(void *arg, size_t thread, struct error *err)
 {
 	struct parse *parse = arg;
-	struct parse_thread *own = &parse->threads[thread];
-	struct frame_slice *slice = &own->slice;
+	struct frame_slice *slice = &parse->slices[thread];
 	struct frame *file = parse->file;
 	struct row_store *store = &file->rows->store;
 
-	if (own->changes != parse->changes)
-		parse_from_state(parse, own);
-	if (own->status < 0) {
-		*err = own->err;
+	if (slice->changes != parse->changes)
+		parse_from_state(parse, slice);
+	if (slice->status < 0) {
+		*err = slice->err;
 		return -1;
 	}
 	merge_columns(parse, slice);
@@ -570,7 +565,7 @@ int frame_parse(struct frame *file, struct table_reader *reader, const struct fr
 		status =
 			pipeline_run(&pipeline, threads < ROW_THREADS ? threads : ROW_THREADS, err);
 	for (size_t i = 0; i < ROW_THREADS; i++)
-		frame_slice_release(&parse->threads[i].slice);
+		frame_slice_release(&parse->slices[i]);
 	pthread_mutex_destroy(&parse->reader_lock);
 	pthread_mutex_destroy(&parse->state_lock);
 	return status;

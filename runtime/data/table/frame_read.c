@@ -18,14 +18,14 @@
 /* The assignment of roles to the columns of a frame. */
 struct choice {
 	struct frame *frame;
-	struct column_names names;
+	struct column_names *names;
 	bool *listed; /* [frame->width] the recipe has named the column */
 };
 
 static int find_column(const struct choice *choice, const char *wanted, size_t *column,
 		       struct error *err)
 {
-	return column_names_resolve(&choice->names, choice->frame->path, wanted, column, err);
+	return column_names_resolve(choice->names, choice->frame->path, wanted, column, err);
 }
 
 static int mark_column(struct choice *choice, size_t column, const char *name, enum cell_kind kind,
@@ -54,7 +54,7 @@ static int mark_columns(struct choice *choice, const struct opt_texts *names, en
 	size_t range[2];
 
 	for (size_t i = 0; i < names->count; i++) {
-		if (column_names_range(&choice->names, choice->frame->path, names->values[i], range,
+		if (column_names_range(choice->names, choice->frame->path, names->values[i], range,
 				       err) < 0)
 			return -1;
 		for (size_t column = range[0]; column <= range[1]; column++)
@@ -87,36 +87,29 @@ static int choose_keys(struct choice *choice, const struct table_params *params,
 	return mark_column(choice, column, params->id, CELL_OMITTED, err);
 }
 
-static int choose_kinds(struct choice *choice, const struct table_params *params, struct error *err)
+/* Finds the label, applies the recipe's options, and assigns slots. Columns that are already
+ * omitted stay omitted unless the recipe names them. */
+static int choose_roles(struct frame *frame, const struct table_params *params, struct error *err)
 {
-	struct column *columns = choice->frame->columns;
-	size_t label = choice->frame->width - 1;
+	struct column *columns = frame->columns;
+	SCOPED(column_names_release)
+	struct column_names names = columns_index(columns, frame->width);
+	SCOPED_FREE bool *listed = xcalloc(frame->width, sizeof(*listed));
+	struct choice choice = { frame, &names, listed };
+	size_t label = frame->width - 1;
 
 	while (label > 0 && columns[label].kind == CELL_OMITTED)
 		label--;
-	if (params->label && find_column(choice, params->label, &label, err) < 0)
+	if (params->label && find_column(&choice, params->label, &label, err) < 0)
 		return -1;
 	columns[label].kind = CELL_LABEL;
-	if (mark_columns(choice, &params->categorical, CELL_CATEGORY, err) < 0 ||
-	    mark_columns(choice, &params->text, CELL_TEXT, err) < 0 ||
-	    mark_columns(choice, &params->omit, CELL_OMITTED, err) < 0)
+	if (mark_columns(&choice, &params->categorical, CELL_CATEGORY, err) < 0 ||
+	    mark_columns(&choice, &params->text, CELL_TEXT, err) < 0 ||
+	    mark_columns(&choice, &params->omit, CELL_OMITTED, err) < 0 ||
+	    choose_keys(&choice, params, err) < 0)
 		return -1;
-	return choose_keys(choice, params, err);
-}
-
-/* Finds the label, applies the recipe's options, and assigns slots. Columns that are already
- * omitted stay omitted unless the recipe names them. */
-static int frame_choose_roles(struct frame *frame, const struct table_params *params,
-			      struct error *err)
-{
-	struct choice choice = { frame, columns_index(frame->columns, frame->width),
-				 xcalloc(frame->width, sizeof(bool)) };
-	int status = choose_kinds(&choice, params, err);
-
-	column_names_release(&choice.names);
-	free(choice.listed);
-	columns_assign_slots(frame->columns, frame->width, &frame->numbers, &frame->words);
-	return status;
+	columns_assign_slots(columns, frame->width, &frame->numbers, &frame->words);
+	return 0;
 }
 
 /* Omits columns without a name that are empty, as at the end of lines, or an index. */
@@ -145,7 +138,7 @@ static int assign_roles(struct frame *file, const struct frame_source *source, s
 	struct schema_match match = { schema, file->path, file->columns, file->width };
 
 	if (!schema->columns) {
-		if (frame_choose_roles(file, source->params, err) < 0)
+		if (choose_roles(file, source->params, err) < 0)
 			return -1;
 		return source->check_columns(source->arg, file, err);
 	}

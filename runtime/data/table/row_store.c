@@ -135,7 +135,6 @@ int row_store_add(struct row_store *store, const struct row_block *block, const 
 					  .count = block->count,
 					  .word_count = block->word_count });
 	store->count += block->count;
-	store->word_count += block->word_count;
 	if (spool_append(store->spool, packed->data, packed->length, err) < 0)
 		return -1;
 	return block->word_count ? spool_append(store->spool, block->words,
@@ -266,10 +265,4 @@ int row_store_scan(const struct row_store *store, const struct row_scan *scan, s
 		buf_release(&pass.loaders[i].packed);
 	}
 	return status;
-}
-
-void row_store_release(struct row_store *store)
-{
-	free(store->blocks);
-	*store = (struct row_store){ 0 };
 }

@@ -38,9 +38,8 @@ struct row_store {
 	struct table_conversion *conversion;
 	struct spool *spool;
 	size_t fields;
-	size_t count; /* rows */
-	uint64_t word_count;
-	struct row_extent *blocks;
+	size_t count;		   /* rows */
+	struct row_extent *blocks; /* the owner frees it */
 	size_t block_count;
 };
 
@@ -78,6 +77,5 @@ void row_block_pack(const struct row_block *block, size_t first, size_t end, str
 int row_store_add(struct row_store *store, const struct row_block *block, const struct buf *packed,
 		  struct error *err);
 int row_store_scan(const struct row_store *store, const struct row_scan *scan, struct error *err);
-void row_store_release(struct row_store *store);
 
 #endif

@@ -17,7 +17,7 @@ struct normalizer_change {
 	size_t from, from_end, to, to_end;
 };
 
-static int read_step(void *normalizer, const struct json *step, struct error *err)
+int normalizer_read_step(void *normalizer, const struct json *step, struct error *err)
 {
 	struct normalizer *n = normalizer;
 
@@ -77,11 +77,6 @@ static struct normalizer_change change_before(const struct normalizer_output *ou
 			high = middle;
 	}
 	return low ? output->changes[low - 1] : (struct normalizer_change){ 0 };
-}
-
-int normalizer_read(struct normalizer *n, const struct json *component, struct error *err)
-{
-	return component_each(component, "normalizers", read_step, n, err);
 }
 
 void normalizer_apply(const struct normalizer *n, const char *text, size_t length,

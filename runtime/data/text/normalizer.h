@@ -25,7 +25,8 @@ struct normalizer_output {
 	size_t count;
 };
 
-int normalizer_read(struct normalizer *normalizer, const struct json *component, struct error *err);
+/* For component_each. */
+int normalizer_read_step(void *normalizer, const struct json *step, struct error *err);
 /* Fills `out`, which must be empty. Invalid UTF-8 is copied. */
 void normalizer_apply(const struct normalizer *normalizer, const char *text, size_t length,
 		      struct normalizer_output *out);

@@ -121,7 +121,7 @@ static int read_metaspace(struct pre_tokenizer *pre, const struct json *step, st
 	return 0;
 }
 
-static int read_step(void *pre_tokenizer, const struct json *step, struct error *err)
+int pre_tokenizer_read_step(void *pre_tokenizer, const struct json *step, struct error *err)
 {
 	struct pre_tokenizer *pre = pre_tokenizer;
 	const char *type = component_type(step);
@@ -238,11 +238,6 @@ static size_t valid_length(const char *text, size_t length)
 	       (step = utf8_next((const unsigned char *)text + at, length - at, &code)))
 		at += step;
 	return at;
-}
-
-int pre_tokenizer_read(struct pre_tokenizer *pre, const struct json *component, struct error *err)
-{
-	return component_each(component, "pretokenizers", read_step, pre, err);
 }
 
 int pre_tokenizer_split(const struct pre_tokenizer *pre, const char *text, size_t length,

@@ -24,8 +24,8 @@ struct pre_tokenizer {
 
 typedef void pre_tokenizer_visit(void *arg, const char *word, size_t length);
 
-/* The caller releases `pre`, also after a failure. */
-int pre_tokenizer_read(struct pre_tokenizer *pre, const struct json *component, struct error *err);
+/* For component_each. The caller releases the pre-tokenizer, also after a failure. */
+int pre_tokenizer_read_step(void *pre_tokenizer, const struct json *step, struct error *err);
 /* Visits the words, which together are the whole text, in order. The text may be invalid UTF-8.
  * Fails if a pattern exceeds the limits of PCRE2. */
 int pre_tokenizer_split(const struct pre_tokenizer *pre, const char *text, size_t length,

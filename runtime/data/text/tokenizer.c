@@ -117,13 +117,6 @@ static bool added_tokens_find(const struct added_tokens *tokens, const char *tex
 	return false;
 }
 
-static void added_tokens_release(struct added_tokens *tokens)
-{
-	for (size_t i = 0; i < tokens->count; i++)
-		free(tokens->items[i].text);
-	free(tokens->items);
-	*tokens = (struct added_tokens){ 0 };
-}
 /* A stream looks for a cut after STREAM_BYTES, and tests it on CUT_MARGIN bytes to either side. */
 enum { STREAM_BYTES = 1 << 16, CUT_MARGIN = 256, CUT_TRIES = 32 };
 enum stage { ORIGINAL, NORMALIZED };
@@ -245,8 +238,10 @@ static int read_components(struct tokenizer *t, const struct json *file, struct 
 	const struct json *model = json_get(file, "model"), *added = json_get(file, "added_tokens");
 
 	if (bpe_check(model, err) < 0 ||
-	    normalizer_read(&t->normalizer, json_get(file, "normalizer"), err) < 0 ||
-	    pre_tokenizer_read(&t->pre, json_get(file, "pre_tokenizer"), err) < 0)
+	    component_each(json_get(file, "normalizer"), "normalizers", normalizer_read_step,
+			   &t->normalizer, err) < 0 ||
+	    component_each(json_get(file, "pre_tokenizer"), "pretokenizers",
+			   pre_tokenizer_read_step, &t->pre, err) < 0)
 		return -1;
 	if (!t->pre.byte_level && !t->pre.metaspace && !t->normalizer.replace)
 		return component_refuse(err, "BPE without ByteLevel or Metaspace");
@@ -406,7 +401,9 @@ void tokenizer_free(struct tokenizer *t)
 	if (!t)
 		return;
 	for (size_t i = 0; i < 2; i++) {
-		added_tokens_release(&t->added[i]);
+		for (size_t k = 0; k < t->added[i].count; k++)
+			free(t->added[i].items[k].text);
+		free(t->added[i].items);
 		free(t->affixes[i]);
 	}
 	pre_tokenizer_release(&t->pre);

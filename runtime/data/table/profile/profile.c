@@ -22,12 +22,10 @@ enum { SAMPLED = 10000, MAX_UNITS = 8 };
 
 void profile_release(struct profile *profile)
 {
-	for (size_t i = 0; i < profile->count; i++)
-		free(profile->records[i].fields);
 	for (size_t i = 0; i < profile->slice_count; i++)
 		table_slice_release(&profile->slices[i]);
 	free(profile->slices);
-	free(profile->records);
+	records_free(profile->records, profile->count);
 	free(profile->columns);
 	column_names_release(&profile->names);
 	table_reader_close(profile->reader);
@@ -41,17 +39,12 @@ size_t profile_sampled(const struct profile *profile)
 
 /* Takes one record from each of as many equal parts, because files may be sorted by label, and from
  * a random position, because they may be periodic. */
-static size_t profile_record(const struct profile *profile, size_t sample)
+const char *profile_cell(const struct profile *profile, size_t sample, size_t column)
 {
 	size_t sampled = profile_sampled(profile), start = sample * profile->count / sampled;
 	size_t length = (sample + 1) * profile->count / sampled - start;
 
-	return start + (sample * 2654435761u >> 16) % length;
-}
-
-const char *profile_cell(const struct profile *profile, size_t sample, size_t column)
-{
-	return profile->records[profile_record(profile, sample)].fields[column];
+	return profile->records[start + (sample * 2654435761u >> 16) % length].fields[column];
 }
 
 /* `places` [width] has the index of each of the profile's columns in the slice's file. */

@@ -30,7 +30,7 @@ struct field {
 	uint32_t next;		   /* in column order; 0: none */
 	bool value, object, array; /* types seen, apart from null */
 	bool irregular;		   /* the arrays are not numbers of one length */
-	size_t length, line;	   /* of the first array */
+	size_t length;		   /* of the first array */
 };
 
 /* The fields of the first records. Field 0 is the record itself, and the head of the list. */
@@ -39,7 +39,7 @@ struct survey {
 	struct vocabulary names;
 	struct field *fields; /* [names.count] */
 	struct buf name;      /* of the current field */
-	size_t line, records;
+	size_t records;
 	uint32_t last; /* previous field of the current record */
 	struct json_columns *out;
 	struct buf *notes;
@@ -88,14 +88,12 @@ static struct field *survey_field(struct survey *s)
 	return &s->fields[id];
 }
 
-static void survey_array(struct field *field, const struct json *array, size_t line)
+static void survey_array(struct field *field, const struct json *array)
 {
 	size_t length = json_size(array);
 
-	if (!field->array) {
+	if (!field->array)
 		field->length = length;
-		field->line = line;
-	}
 	field->array = true;
 	field->irregular = field->irregular || length == 0 || length != field->length;
 	for (size_t i = 0; i < length && !field->irregular; i++)
@@ -115,7 +113,7 @@ static void survey_object(struct survey *s, const struct json *object)
 		buf_add(&s->name, key, strlen(key));
 		field = survey_field(s);
 		if (json_list(value)) {
-			survey_array(field, value, s->line);
+			survey_array(field, value);
 		} else if (json_line_cell(object, key)) {
 			field->value = true;
 		} else if (!json_unset(value)) {
@@ -131,18 +129,14 @@ static int survey_lines(struct survey *s, const char *text, size_t length, struc
 {
 	struct json_lines lines = { .next = text, .end = text + length };
 	struct json *record;
-	struct error ignored;
 	int got;
 
 	vocabulary_add(&s->names, "\xff", 1); /* not UTF-8, so no key has this name */
 	s->fields = xgrow(NULL, 0, sizeof(*s->fields));
 	s->fields[0] = (struct field){ 0 };
-	while ((got = json_lines_next(&lines, &record, &ignored)) != 0) {
-		if (got < 0 && !s->layout->model) {
-			*err = ignored;
+	while ((got = json_lines_next(&lines, &record, err)) != 0) {
+		if (got < 0 && !s->layout->model)
 			return error_prefix_line(err, s->layout->name, lines.line);
-		}
-		s->line = lines.line;
 		s->records++;
 		s->last = 0;
 		s->name.length = 0;
@@ -345,26 +339,6 @@ static int choose_columns(struct survey *s, struct error *err)
 	return 0;
 }
 
-/* `text` holds the first whole lines. Appends a line to `notes` for each field that is left out. */
-static int json_columns_find(struct json_columns *out, const struct table_layout *layout,
-			     const char *text, size_t length, struct buf *notes, struct error *err)
-{
-	SCOPED_BUF struct buf unused = { 0 };
-	struct survey s = { .layout = layout, .out = out, .notes = notes ? notes : &unused };
-	int status = survey_lines(&s, text, length, err) < 0 ? -1 : choose_columns(&s, err);
-
-	vocabulary_release(&s.names);
-	free(s.fields);
-	buf_release(&s.name);
-	return status;
-}
-
-static void json_columns_release(struct json_columns *columns)
-{
-	vocabulary_release(&columns->names);
-	vocabulary_release(&columns->ignored);
-}
-
 struct json_row {
 	struct table_slice *slice;
 	const struct json_columns *columns;
@@ -382,9 +356,15 @@ static int json_table_look(struct table_layout *layout, const char *text, size_t
 			   struct buf *notes, struct error *err)
 {
 	struct json_columns *columns = xcalloc(1, sizeof(*columns));
+	SCOPED_BUF struct buf unused = { 0 };
+	struct survey s = { .layout = layout, .out = columns, .notes = notes ? notes : &unused };
+	int status = survey_lines(&s, text, length, err) < 0 ? -1 : choose_columns(&s, err);
 
+	vocabulary_release(&s.names);
+	free(s.fields);
+	buf_release(&s.name);
 	layout->state = columns;
-	if (json_columns_find(columns, layout, text, length, notes, err) < 0)
+	if (status < 0)
 		return -1;
 	layout->width = columns->names.count;
 	layout->names = xcalloc(layout->width, sizeof(*layout->names));
@@ -530,10 +510,12 @@ static int json_table_split(struct table_slice *slice, char *line, size_t length
 	return status;
 }
 
-static void json_table_release(void *columns)
+static void json_table_release(void *state)
 {
-	if (columns)
-		json_columns_release(columns);
+	struct json_columns *columns = state;
+
+	vocabulary_release(&columns->names);
+	vocabulary_release(&columns->ignored);
 	free(columns);
 }
 

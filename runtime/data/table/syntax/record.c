@@ -22,12 +22,11 @@ static char *record_skip_blanks(const struct record_reader *reader, char *at)
 	return at;
 }
 
-static char *trim(char *start, char *stop)
+static void trim(char *start, char *stop)
 {
 	while (stop > start && (stop[-1] == ' ' || stop[-1] == '\t'))
 		stop--;
 	*stop = '\0';
-	return start;
 }
 
 /* Length of the line end at `at`: "\n", "\r\n" or the end of the text; -1: none. */
@@ -89,7 +88,7 @@ static bool is_record(const struct record_reader *reader, size_t delimiters)
 /* `at` is after the opening quote. "" is an escaped quote. NULL if the closing quote is missing. */
 static char *quoted_field(struct record_reader *reader, char *at, char **stop, char **text_stop)
 {
-	char *start = at, *to = at, quote = quote_of(reader);
+	char *start = at, *to, quote = quote_of(reader);
 	size_t first = reader->next_line + 1, delimiters = 0;
 
 	at = to = find_stop(at, reader->end, quote, quote); /* nothing moves or counts before it */
@@ -234,6 +233,13 @@ struct record record_copy(const struct record *record)
 	copy.fields = xcalloc(copy.count, sizeof(*copy.fields));
 	memcpy(copy.fields, record->fields, copy.count * sizeof(*copy.fields));
 	return copy;
+}
+
+void records_free(struct record *copies, size_t count)
+{
+	for (size_t i = 0; i < count; i++)
+		free(copies[i].fields);
+	free(copies);
 }
 
 void record_release(struct record_reader *reader)

@@ -42,6 +42,7 @@ char *record_line(struct record_reader *reader, size_t *length);
 void record_reserve(struct record_reader *reader, size_t count); /* capacity for `count` fields */
 /* Copies the array of fields, but not their text. The caller frees `fields`. */
 struct record record_copy(const struct record *record);
+void records_free(struct record *copies, size_t count); /* and the array itself */
 /* True if all fields are empty, as in the rows that spreadsheets write below a table. */
 bool record_is_empty(const struct record_reader *reader);
 /* True if there is a record, and the column is empty or absent in all of them. */

@@ -1,33 +1,21 @@
 /* The layout of a table: record syntax, delimiter, column names and first data rows. */
 #include "runtime/data/table/syntax/table_layout.h"
 
-#include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/memory.h"
 #include "runtime/data/table/syntax/dialect.h"
 #include "runtime/data/table/syntax/table_params.h"
 
-void table_layout_free_first(struct table_layout *layout)
-{
-	for (size_t i = 0; i < layout->first_count; i++)
-		free(layout->first[i].fields);
-	free(layout->first);
-	layout->first = NULL;
-	layout->first_count = 0;
-}
-
 void table_layout_release(struct table_layout *layout)
 {
-	if (layout->syntax && layout->syntax->release)
+	if (layout->syntax)
 		layout->syntax->release(layout->state);
-	for (size_t i = 0; layout->names && i < layout->width; i++)
-		free(layout->names[i]);
-	free(layout->names);
-	for (size_t i = 0; i < layout->above_count; i++)
-		free(layout->above[i].fields);
-	free(layout->above);
+	if (layout->names)
+		texts_free(layout->names, layout->width);
+	records_free(layout->above, layout->above_count);
 	buf_release(&layout->text);
-	table_layout_free_first(layout);
+	records_free(layout->first, layout->first_count);
 	*layout = (struct table_layout){ 0 };
 }
 
@@ -76,9 +64,8 @@ static struct separators find_separators(const struct table_layout *layout,
 		for (size_t c = 0; c < layout->width; c++) {
 			const char *cell = layout->first[i].fields[c];
 
-			if (columns &&
-			    (columns[c].kind > CELL_LABEL ||
-			     (layout->params->unlabelled && columns[c].kind == CELL_LABEL)))
+			if (columns[c].kind > CELL_LABEL ||
+			    (layout->params->unlabelled && columns[c].kind == CELL_LABEL))
 				continue;
 			found.shown[numeral_decimal(cell)] = true;
 			if (!strpbrk(cell, "0123456789"))

@@ -58,10 +58,9 @@ struct table_syntax {
 	 */
 	int (*split)(struct table_slice *slice, char *line, size_t length, char **fields,
 		     struct error *err);
-	void (*release)(void *state); /* optional */
+	void (*release)(void *state);
 };
 
-void table_layout_free_first(struct table_layout *layout);
 void table_layout_release(struct table_layout *layout);
 
 /* Returns data.delimiter, or '\0' for auto. */

@@ -45,7 +45,6 @@ struct table_reader {
 	struct buf text; /* decoded; consumed up to `offset`, which is the start of a record */
 	size_t offset;
 	size_t lines;	 /* before `offset` */
-	bool ended;	 /* nothing more will be added to the text */
 	bool live;	 /* a pipe whose rows are answered as they arrive */
 	size_t returned; /* bytes of text in all slices so far */
 	struct sample sample;
@@ -72,7 +71,6 @@ static int read_text(struct table_reader *reader, struct error *err)
 	reader->offset = 0;
 	before = reader->text.length;
 	got = text_stream_read(&reader->stream, &reader->text, err);
-	reader->ended = reader->stream.ended;
 	reader->decoded += (double)(reader->text.length - before);
 	input_progress(reader->stream.input, &reader->done, &reader->total);
 	return got < 0 ? -1 : 0;
@@ -112,7 +110,7 @@ static int detect_layout(struct table_reader *reader, struct buf *notes, struct 
 	     signature_of(text->data, text->length)->kind != FILE_ARFF) &&
 	    signature_check(text->data, text->length, false, layout->name, err) < 0)
 		return -1;
-	return layout_detect(layout, text, reader->ended, &reader->offset, notes, err);
+	return layout_detect(layout, text, reader->stream.ended, &reader->offset, notes, err);
 }
 
 static int check_fields(const struct table_layout *layout, struct error *err)
@@ -131,13 +129,13 @@ static int read_layout(struct table_reader *reader, struct buf *notes, struct er
 	int got = 0;
 
 	while (got == 0) {
-		if (reader->ended)
+		if (reader->stream.ended)
 			return error_file(err, reader->layout.name, "is empty");
 		reader->offset = 0;
 		if (check_record_length(reader, err) < 0 || read_text(reader, err) < 0)
 			return -1;
 		reader->live = reader->layout.model && reader->total == 0;
-		if (reader->live || reader->ended || reader->text.length >= HEAD_BYTES ||
+		if (reader->live || reader->stream.ended || reader->text.length >= HEAD_BYTES ||
 		    (reader->stream.lines >= HEAD_LINES && reader->text.length >= TABLE_SLICE / 2))
 			got = detect_layout(reader, notes, err);
 	}
@@ -156,7 +154,7 @@ static size_t whole_records(const struct table_reader *reader, size_t wanted)
 		length = (size_t)(boundary_last(&reader->layout, start, start + wanted) - start);
 	if (length > 0)
 		return length;
-	return reader->ended
+	return reader->stream.ended
 		       ? left
 		       : (size_t)(boundary_last(&reader->layout, start, start + left) - start);
 }
@@ -217,7 +215,7 @@ const struct table_layout *table_reader_layout(const struct table_reader *reader
 
 bool table_reader_is_empty(const struct table_reader *reader)
 {
-	return reader->ended && unread(reader) == 0;
+	return reader->stream.ended && unread(reader) == 0;
 }
 
 /* Mean length of the rows counted so far, or else of the first rows; 0: unknown. */
@@ -256,7 +254,7 @@ int table_reader_open_sample(struct table_reader **out, const char *path,
 /* Reads until the text has a whole record and, unless that might block, `wanted` bytes. */
 static int fill_text(struct table_reader *reader, size_t wanted, struct error *err)
 {
-	while (!reader->ended) {
+	while (!reader->stream.ended) {
 		bool record = whole_records(reader, LEAST_SLICE) > 0;
 
 		if (record && (reader->live || unread(reader) >= wanted))
@@ -300,7 +298,7 @@ static int next_piece(struct table_reader *reader, struct table_slice *slice, st
 		int got = next_slice(reader, slice, left < TABLE_SLICE ? left : TABLE_SLICE, err);
 
 		sample->next = left <= TABLE_SLICE;
-		if (reader->ended && unread(reader) == 0)
+		if (table_reader_is_empty(reader))
 			*sample = (struct sample){ 0 };
 		return got;
 	}
@@ -433,7 +431,7 @@ struct table_progress table_reader_progress(const struct table_reader *reader)
 					   .sampled = reader->sample.count > 0 };
 	double row = row_bytes(reader);
 
-	if (!progress.sampled && reader->ended && unread(reader) == 0 &&
+	if (!progress.sampled && table_reader_is_empty(reader) &&
 	    reader->counted_bytes == reader->returned)
 		progress.rows = (double)reader->counted_rows;
 	else if (row > 0 && reader->done > 0)

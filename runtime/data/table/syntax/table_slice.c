@@ -14,16 +14,11 @@
 
 enum { STORED_BLOCK = 1 << 16 };
 
-static void release_stored(struct table_slice *slice)
+void table_slice_release(struct table_slice *slice)
 {
 	for (size_t i = 0; i < slice->stored_count; i++)
 		buf_release(&slice->stored[i]);
 	free(slice->stored);
-}
-
-void table_slice_release(struct table_slice *slice)
-{
-	release_stored(slice);
 	buf_release(&slice->text);
 	record_release(&slice->reader);
 	*slice = (struct table_slice){ 0 };

@@ -51,7 +51,7 @@ struct table_slice {
 void table_slice_fill(struct table_slice *slice, const struct table_layout *layout,
 		      const char *text, size_t length, size_t lines);
 /* Splits the first rows, up to TABLE_AHEAD, into layout->first. The caller frees them with
- * table_layout_free_first. */
+ * records_free. */
 void table_slice_first(struct table_slice *slice, struct table_layout *layout);
 /*
  * Splits the next data row into exactly layout->width trimmed fields. The strings are writable, and
