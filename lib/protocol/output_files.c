@@ -1,5 +1,5 @@
 /* The files that the recipe key `outputs` selects in a directory. */
-#define _GNU_SOURCE /* FNM_LEADING_DIR, strchrnul */
+#define _GNU_SOURCE /* FNM_LEADING_DIR, memmem, strchrnul */
 #include "lib/protocol/output_files.h"
 
 #include <dirent.h>
@@ -91,6 +91,20 @@ bool output_is_log(const char *name)
 					    "*.jsonl", "log",	"*.tfevents.*", NULL };
 
 	return path_matches(path_base(name), logs, 0);
+}
+
+/* The ZIP archive begins with NAME/data.pkl. The index at its end has NAME/data/N for tensors. */
+bool output_has_tensors(const char *root, const struct output_file *file)
+{
+	SCOPED(file_close) int fd = output_open(root, file->name);
+	char block[4096];
+	ssize_t got = fd < 0 ? -1 : read(fd, block, sizeof(block));
+
+	if (got < 4 || memcmp(block, "PK\3\4", 4) != 0 ||
+	    !memmem(block, got, "/data.pkl", strlen("/data.pkl")))
+		return false;
+	got = pread(fd, block, sizeof(block), (off_t)file->size - got);
+	return got > 0 && memmem(block, got, "/data/", strlen("/data/"));
 }
 
 bool output_matches(const char *pattern, const char *name)

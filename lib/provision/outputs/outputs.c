@@ -669,14 +669,14 @@ int outputs_report(const struct outputs *outputs, bool has_summary, struct error
 }
 
 /* False for the parts of a checkpoint that have no weights. */
-static bool has_weights(const char *name)
+static bool has_weights(const char *root, const struct output_file *file)
 {
-	static const char *const others[] = { "optim", "sched", "scaler", "rng_state" };
+	static const char *const others[] = { "optim", "sched", "scaler", "rng", "random_state" };
 
 	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
-		if (strncmp(path_base(name), others[i], strlen(others[i])) == 0)
+		if (strncmp(path_base(file->name), others[i], strlen(others[i])) == 0)
 			return false;
-	return output_is_model(name);
+	return output_is_model(file->name) || output_has_tensors(root, file);
 }
 
 void outputs_add_result(const struct outputs *outputs, struct json *result)
@@ -692,7 +692,7 @@ void outputs_add_result(const struct outputs *outputs, struct json *result)
 	json_add_count(json, "files", copies.count);
 	models = json_add_array(json, "models");
 	for (size_t i = 0; i < copies.count && json_size(models) < SHOWN_MODELS; i++)
-		if (has_weights(copies.entries[i].name))
+		if (has_weights(outputs->home, &copies.entries[i]))
 			json_add_text(models, NULL, copies.entries[i].name);
 }
 

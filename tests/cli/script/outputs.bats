@@ -35,6 +35,19 @@ files_in() { # DIR
 	assert_line "dstrain: outputs: 1 file (8 B) in 'run/outputs'"
 }
 
+@test "the summary names what torch.save has written tensors into, under any name" {
+	cat >save.py <<-'END'
+		import torch
+		torch.save(torch.nn.Linear(99, 99), "out/tiny.model")
+		for name in "params.00002", "optimizer_best.pkl":
+		    torch.save({"w": torch.ones(1)}, f"out/{name}")
+		torch.save({"rate": 0.1}, "out/training_args.bin")
+	END
+	launch out 'mkdir out; /usr/bin/python3 save.py; echo text | tee out/tokenizer.model >out/params.json'
+	assert_equal "$(json '" ".join(sorted(it["outputs"]["models"]))' <run/result.json)" \
+		'out/params.00002 out/tiny.model'
+}
+
 @test "outputs must be inside the program's directory" {
 	for path in /tmp/out ../out out/../.. . \~/out; do
 		run launch "$path" true
