@@ -139,7 +139,28 @@ static char *search_line(const struct train *train, const char *line)
 	return advice;
 }
 
-/* Looks for a Python module that could not be imported, up to two levels down. Caller frees. */
+/* A script in a subdirectory may import from the root of its project. Caller frees. */
+static char *search_above(const struct train *train, const char *module)
+{
+	static const char *const parents[] = { "..", "../.." };
+	const char *directory = train->program_inputs.directory;
+
+	for (size_t i = 0; i < ARRAY_SIZE(parents); i++) {
+		SCOPED_FREE char *root = path_resolve(directory, parents[i]);
+		SCOPED_FREE char *file = xasprintf("%s/%s.py", root, module);
+		SCOPED_FREE char *package = xasprintf("%s/%s/__init__.py", root, module);
+
+		if (file_exists(file) || file_exists(package))
+			return xasprintf(
+				"the module is in '%s', but hosts receive only the program's "
+				"directory; start dstrain in '%s', with -- sh -c \"cd %s && "
+				"COMMAND\"",
+				root, root, shell_quote(path_below(root, directory)).text);
+	}
+	return NULL;
+}
+
+/* Looks for a Python module that could not be imported, up to two levels away. Caller frees. */
 static char *search_module(const struct train *train, const char *line)
 {
 	const char *at = strstr(line, "No module named ");
@@ -161,6 +182,8 @@ static char *search_module(const struct train *train, const char *line)
 
 		advice = advise(train, *path, strlen(*path) - omitted, false);
 	}
+	if (found.gl_pathc == 0)
+		advice = search_above(train, name);
 	globfree(&found);
 	return advice;
 }

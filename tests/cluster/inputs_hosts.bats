@@ -31,6 +31,18 @@ launch() { # [FLAGS] -- COMMAND...
 	run -1 lab exec h2 grep -rl made-up /root/.cache/dstrain --exclude-dir=bin
 }
 
+@test "a module above the program's directory is reported with where to start" {
+	mkdir -p project/{model,trainer}
+	touch project/model/__init__.py
+	cd project/trainer
+	echo 'import sys; sys.path.append(".."); import model' >train.py
+	run -1 user run --hosts ../../hosts.yaml --run-dir ../../a -- /usr/bin/python3 train.py
+	assert_regex "${lines[-1]}" "start dstrain in '.*/project', with -- sh -c \"cd trainer && COMMAND"
+	refute_regex "${lines[-1]}" 'install it'
+	cd ..
+	launch --run-dir ../b -- sh -c "cd trainer && /usr/bin/python3 train.py"
+}
+
 # Makes an input of 30 files and 3 MB, and their digests.
 make_set() {
 	mkdir -p project/data
