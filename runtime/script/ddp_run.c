@@ -23,6 +23,7 @@ enum {
 	SERVED = 64,
 	ADAPTS = 128,
 	COMPRESSES = 256,
+	OBSTRUCTED = 512,
 	DISTRUSTS = 1024
 };
 
@@ -38,7 +39,8 @@ static int mode_of(const struct ddp *ddp)
 	       (strategy->async ? ASYNCHRONOUS : 0) | (served ? SERVED : 0) |
 	       (ddp->may_fall_back ? ADAPTS : 0) |
 	       (strategy->payload == SYNC_PAYLOAD_RAW_GRADIENTS ? DISTRUSTS : 0) |
-	       (ddp->may_fall_back || job_compresses(ddp->job) ? COMPRESSES : 0);
+	       (ddp->may_fall_back || job_compresses(ddp->job) ? COMPRESSES : 0) |
+	       (ddp->obstacle ? OBSTRUCTED : 0);
 }
 
 /* True if the script keeps the average of the ranks' weights in ddp_status.mean. */

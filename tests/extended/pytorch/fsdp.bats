@@ -83,6 +83,13 @@ agree() { # DIR
 }
 
 # bats test_tags=extended
+@test "--auto suggests the mesh once" {
+	printf 'nic: 100mbit\nhosts: 2\n' >slow.yaml
+	run -0 ./dstrain run --run-dir run --emulate slow.yaml --auto -- "$python" "$script" 1
+	assert_equal "$(grep -c 'warning: .*init_device_mesh' <<<"$output")" 1
+}
+
+# bats test_tags=extended
 @test "other layouts and strategies are refused by name" {
 	run -1 sharded whole "--set sync=diloco" 1
 	assert_output --partial "FSDP shards the model over all ranks, without a replicate dimension"

@@ -21,6 +21,7 @@ class Mode(enum.IntFlag):
     SERVED = 64  # each step fetches the weights from a parameter server
     ADAPTS = 128  # --auto
     COMPRESSES = 256
+    OBSTRUCTED = 512  # --auto has warned that it cannot optimise this script
     DISTRUSTS = 1024  # no unfiltered gradient or plain average may reach the weights
 
 

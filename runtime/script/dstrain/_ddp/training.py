@@ -473,8 +473,9 @@ class Training:
                                                             not self.exchange.sums())
 
     def _check(self, steps: int) -> None:
-        for replica in self.fsdp.models.values():
-            replica.advise(steps)
+        if not self.mode & Mode.OBSTRUCTED:
+            for replica in self.fsdp.models.values():
+                replica.advise(steps)
         if self.checks.are_due(steps) and self.exchange and self.view:
             self.checks.local_steps(self.exchange.tensors, steps)
             self.checks.averages(self.view.line, steps)
