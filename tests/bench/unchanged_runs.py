@@ -85,9 +85,10 @@ def torchrun(
     words: list[str],
     slots: int = 1,
     alone: bool = False,
+    variables: tuple[str, ...] = (),
 ) -> Run:
     """Starts torchrun by SSH on every host, or the first alone. Copying the script is not timed."""
-    launcher = [python, "-m", "torch.distributed.run"]
+    launcher = [*variables, python, "-m", "torch.distributed.run"]
     with project(script) as directory:
         if not lab:
             flags = ["--nproc_per_node=2", f"--master_port={free_port()}"]

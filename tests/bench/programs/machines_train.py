@@ -5,6 +5,7 @@ launcher; none imports dstrain.
 """
 import argparse
 import datetime
+import fcntl
 import json
 import os
 import socket
@@ -25,6 +26,7 @@ parser.add_argument("--batch", type=int, default=24)
 parser.add_argument("--width", type=int, default=96)
 parser.add_argument("--seed", type=int, default=0)
 parser.add_argument("--pause", type=float, default=0, help="seconds in each step, as for a GPU")
+parser.add_argument("--turn", type=int, default=0, help="steps between waits for the benchmark")
 parser.add_argument("--save-every", type=int, default=0)
 parser.add_argument("--until", type=float, default=0, help="validation loss at which FSDP ends")
 args = parser.parse_args()
@@ -61,16 +63,17 @@ class Network(nn.Module):
                                            labels[:, 1:].flatten())
 
 
-def begin():
-    """The benchmark throttles the hosts only now, or their imports would take minutes."""
-    (args.folder / f"ready-{socket.gethostname()}").touch()
-    while not (args.folder / "go").exists():
-        time.sleep(0.01)
+def await_turn(step):
+    if args.turn and step % args.turn == 0:
+        (args.folder / f"ready-{step}-{socket.gethostname()}").touch()
+        with open(args.folder / f"turn-{step}") as lock:
+            fcntl.flock(lock, fcntl.LOCK_SH)
 
 
 def record(step, loss):
     journal.write(f"{time.time()} {step} {float(loss)}\n")
     time.sleep(args.pause)
+    await_turn(step)
 
 
 def finish(net):
@@ -95,7 +98,7 @@ def train_ddp():
         step = saved["step"]
     model, batches = nn.parallel.DistributedDataParallel(net), loader()
     batches.sampler.set_epoch(step)
-    begin()
+    await_turn(0)
     for batch in batches:
         optimizer.zero_grad()
         loss = model(**batch)
@@ -124,7 +127,7 @@ def train_trainer():
 
     class Journal(transformers.TrainerCallback):
         def on_train_begin(self, *_, **__):
-            begin()
+            await_turn(0)
 
         def on_log(self, _, state, __, logs, **___):
             if "loss" in logs:
@@ -151,7 +154,7 @@ def train_lightning():
             self.net = Network()
 
         def on_train_start(self):
-            begin()
+            await_turn(0)
 
         def training_step(self, batch, _):
             return self.net(**batch)

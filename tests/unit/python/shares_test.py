@@ -267,10 +267,28 @@ class SharesTest(unittest.TestCase):
         self.assertEqual(self.train(Model(), setting="auto 2"), [8] * 4 + [24] + [12] * 28)
         self.inform.assert_called_once_with(shares=(12, 6, 6))
         self.link_s = 20
-        self.assertEqual(self.train(Model(), setting="auto 2")[14:16], [12, 8])
+        self.steps = 48
+        self.assertEqual(self.train(Model(), setting="auto 2")[14:],
+                         [12] + [8] * 9 + [24] + [12] * 22 + [8])
+        self.assertIn("were not faster", str(self.inform.call_args_list))
         self.warn.assert_not_called()
         self.costs = 1, 1, 1.05
         self.assertEqual(set(self.train(Model(), setting="auto 2")), {8})
+
+    def test_shares_outlast_a_pause_and_a_slowdown_of_all_steps(self):
+        def delay(model, step):
+            own.cost = 4 if step == 6 else self.costs[own.rank]
+            own.now += 40 * (step > 6)
+
+        self.before = delay
+        self.steps = 48
+        sizes = self.train(Model(), setting="auto 2")
+        self.assertEqual(sizes[5:15] + sizes[25:], [12] * 33)
+
+    def test_shares_follow_a_change_of_speed_within_two_steps(self):
+        self.before = lambda _, step: setattr(own, "cost", self.costs[own.rank - (step >= 9)])
+        self.steps = 13
+        self.assertEqual(self.train(Model(), setting="auto 2")[8:], [12, 12, 12, 6, 6])
 
     def test_a_host_that_costs_more_than_it_adds_is_reported(self):
         self.steps = 32

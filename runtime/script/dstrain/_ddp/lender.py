@@ -17,6 +17,7 @@ from .._patch import intercept
 from . import trial
 from .rows import Arguments, Division, Forward, Indivisible, Pass, Peers, divide, loans_for
 
+GAIN = 1.04  # required of a new division
 LIGHTER = 4  # an inner part is tried first if it sends this many times fewer bytes
 
 
@@ -32,6 +33,7 @@ class Offer(NamedTuple):
 
     rows: int  # 0: its call is not like that of the trial
     signature: int
+    speed: float
     lr: str
     problem: str
 
@@ -62,6 +64,7 @@ class Lender:
         self.refusal = ""  # why the batches must stay equal
         self.problem = ""  # the same, until the other ranks know it
         self.lr = ""
+        self.speed = 0.0  # rows per second, if measured
         self.equal: tuple[int, ...] = ()  # each rank's own rows in the latest pass that they shared
         self.passes = 0  # that were like the trial, since the caller has reset this
         self.seconds: float | None = None  # if set, sums the time that whole batches would take
@@ -108,8 +111,8 @@ class Lender:
         signature = arguments.signature() if arguments else 0
         is_like = ((self.phase is Phase.TRY or signature in self._signatures)
                    and self._state == trial.state_of(self._untried[0]))
-        own = Offer(arguments.rows if arguments and is_like else 0, signature, self.lr,
-                    self.problem if self.phase is Phase.DIVIDE else "")
+        own = Offer(arguments.rows if arguments and is_like else 0, signature, self.speed,
+                    self.lr, self.problem if self.phase is Phase.DIVIDE else "")
         offers = [Offer(*reply) if reply else own._replace(problem="a rank is lost")
                   for reply in self._peers.gather(own)]
         if problem := max(offer.problem for offer in offers):
@@ -120,8 +123,19 @@ class Lender:
             self.equal = tuple(offer.rows for offer in offers)
             self._signatures.add(signature)
             self.passes += 1
+            self._follow(tuple(offer.speed for offer in offers))
             return True
         return False
+
+    def _follow(self, speeds: tuple[float, ...]) -> None:
+        """The speed of a shared or virtual machine changes within seconds."""
+        def seconds(division: Division) -> float:
+            return max(size / speed for size, speed in zip(divide(self.equal, division), speeds))
+
+        if self.division and all(speeds):
+            best = self.division._replace(speeds=speeds)
+            if seconds(self.division) > GAIN * seconds(best):
+                self.division = best
 
     def _call(self, forward: Forward, /, *args: object, **options: object) -> object:
         arguments = None

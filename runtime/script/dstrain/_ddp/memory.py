@@ -1,8 +1,9 @@
-"""Keeps copies of a large model out of the host's memory while nothing uses them."""
+"""The host's memory: activations stay in it, and unused copies of a large model do not."""
 
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import mmap
 import os
 import tempfile
@@ -12,6 +13,16 @@ import torch
 from torch import Tensor
 
 LARGE = 1 << 22  # elements
+M_TRIM_THRESHOLD, M_MMAP_THRESHOLD = -1, -3
+
+
+def keep_heap() -> None:
+    """glibc would return the activations' pages after each step. The page faults then fall on the
+    forward pass of the rank with the most rows, which appears slower than it is."""
+    is_tuned = any(name.startswith(("MALLOC_", "GLIBC_TUNABLES")) for name in os.environ)
+    if not is_tuned and (mallopt := getattr(ctypes.CDLL(None), "mallopt", None)):
+        mallopt(M_MMAP_THRESHOLD, 32 << 20)  # where the default ends up
+        mallopt(M_TRIM_THRESHOLD, 512 << 20)
 
 
 def split(floats: Tensor, shapes: Sequence[torch.Size]) -> list[Tensor]:

@@ -5,7 +5,9 @@ At a review, the ranks exchange their measurements and all reach the same decisi
 
 from __future__ import annotations
 
+import collections
 import contextlib
+import math
 import os
 import statistics
 import sys
@@ -20,7 +22,8 @@ from .._group import process_group
 from .._group.usage import usage
 from .._torch import private
 from .._torch.tensors import capturing
-from .lender import Lender, Phase, clock
+from .lender import GAIN, Lender, Phase, clock
+from .memory import keep_heap
 from .replica import DdpReplica
 from .rows import Division, Peers, divide
 from .samples import rows_of
@@ -31,7 +34,7 @@ WINDOW = 8  # most steps that are timed before a review
 LONGEST = 32  # steps between reviews
 LONGEST_EQUAL = 512  # the same, under --auto with equal batches
 SECOND_TRIAL = 200  # the step; each later trial follows after twice as many
-GAIN = 1.05  # required of a new division
+RECENT = 3  # steps that give a rank's current speed
 AUTO_GAIN = 1.1  # required by --auto of the first, and of leaving out a host
 AUTO_GAIN_S = 0.01  # likewise
 SLOW = 1.5  # a host may be worth leaving out if it takes this many times as long as the others
@@ -108,6 +111,7 @@ class Shares:
         self._largest = 1.0  # this rank's batch, as a multiple of its own
         self._equal: list[Report] = []  # of the latest review with equal batches
         self._better_without = 0  # successive reviews that have found a host not worth its time
+        self._recent: collections.deque[float] = collections.deque(maxlen=RECENT)
         self._times: list[tuple[float, float, float]] = []  # as in Report
         self._began = time.monotonic()
         self._waited = self._forward_s = 0.0
@@ -117,8 +121,10 @@ class Shares:
         return self._lender.phase is Phase.DIVIDE or bool(self._given and self._lender.division)
 
     def _is_timed(self) -> bool:
+        """Timing a pass on a GPU interrupts its queue of kernels."""
+        is_free = bool(self._lender.division) and self._peers.device.type == "cpu"
         return (not self._ended and self._rule != "given" and self._steps > 0
-                and self._due - self._steps <= WINDOW
+                and (is_free or self._due - self._steps <= WINDOW)
                 and self._lender.phase in (Phase.EQUAL, Phase.DIVIDE))
 
     @contextlib.contextmanager
@@ -154,6 +160,8 @@ class Shares:
         if self._is_timed():
             self._times.append((self._forward_s, time.monotonic() - self._began,
                                 waited_s - self._waited))
+            self._recent.append(self._rows / (self._forward_s or math.inf))
+            lender.speed = statistics.median(self._recent)
         self._steps += 1
         lender.lr = f"{lr:.6g}"
         blocked_s = usage.blocked_s
@@ -164,10 +172,12 @@ class Shares:
             lender.problem = LOCAL_GRADIENTS
         lender.end_step()
         if self._steps == self._due:
+            was_slower = self._was_slower
             if sums and not self._ended and lender.phase in (Phase.EQUAL, Phase.DIVIDE):
                 self._review()
             is_idle = lender.refusal or (self._rule == "auto" and not lender.division)
-            self._due += min(self._steps + 1, LONGEST_EQUAL if is_idle else LONGEST)
+            interval = min(self._steps + 1, LONGEST_EQUAL if is_idle else LONGEST)
+            self._due += WINDOW if self._was_slower and not was_slower else interval
             self._times.clear()
         self._announce()
         self._began = time.monotonic()
@@ -214,6 +224,8 @@ class Shares:
             lender.stop(problem)
             return
         if not lender.division or not lender.passes or self._steps >= self._trial_due:
+            if self._peers.device.type == "cpu":
+                keep_heap()
             lender.verify(self._replica.module)
             self._trial_due = max(SECOND_TRIAL, 2 * self._steps)
         lender.division = division
@@ -221,16 +233,22 @@ class Shares:
 
     def _choose(self, reports: list[Report]) -> Division | None:
         current = self._lender.division
-        is_slower = bool(current and self._equal and step_time(reports) > step_time(self._equal))
-        if is_slower and self._was_slower:
-            self._lender.stop("unequal ones were not faster")
-        self._was_slower = is_slower
+        if current and self._steps <= WINDOW:
+            return current
+        if current and self._equal and step_time(reports) > step_time(self._equal):
+            # All steps may have become slower, so time equal batches again before giving up.
+            self._lender.stop("unequal ones were not faster" if self._was_slower else "")
+            self._was_slower = True
+            return None
+        self._was_slower = self._was_slower and not current
         best = Division(tuple(r.rows / r.forward_s for r in reports),
                         tuple(r.limit for r in reports))
-        before_s, after_s = slowest(reports, current), slowest(reports, best)
+        if current:
+            return current._replace(limits=best.limits)
+        before_s, after_s = slowest(reports, None), slowest(reports, best)
         if before_s < GAIN * after_s:
-            return current
-        if current or self._rule != "auto":
+            return None
+        if self._rule != "auto":
             return best
         # Shares rule out the levels that hide the exchange, so they must save more than it takes.
         saved_s = before_s - after_s
@@ -240,7 +258,7 @@ class Shares:
     def _advise(self, reports: list[Report]) -> None:
         """Reports the slowest host if two full windows agree that the run is faster without it."""
         hosts = process_group.mail().hosts
-        if len(self._times) < WINDOW or not self._equal or len(set(hosts)) == 1:
+        if self._steps <= WINDOW or not self._equal or len(set(hosts)) == 1:
             return
         rank = max(range(len(reports)), key=lambda i: self._equal[i].forward_s)
         then_s = time_without(self._equal, [i for i, h in enumerate(hosts) if h == hosts[rank]])
@@ -259,6 +277,8 @@ class Shares:
         equal = (max(self._rows, *lender.equal),) * len(lender.equal)
         sizes = divide(equal, lender.division)
         self._largest = max(self._largest, sizes[rank] / equal[rank])
+        if self._times and lender.division:  # the sizes may vary between reviews
+            return
         if sizes != self._shown and rank == 0:
             inform(shares=sizes)
             if (self._rule == "given" and not self._shown
