@@ -26,8 +26,15 @@ class Own(threading.local):
     now = waited = blocked_s = bytes = computed = 0
     in_backward = False
 
+    def spend(self, count):
+        self.computed += count
+        self.now += count * self.cost
+
 
 own = Own()
+spend = own.spend  # a model that named `own` would have a changing state
+read, write = own.__getattribute__, own.__setattr__
+options = threading.local()
 
 
 class Threads(rows.Peers):
@@ -64,8 +71,7 @@ class Body(nn.Module):
         self.first, self.inner, self.last = nn.Linear(5, 7), inner, nn.Linear(7, 7)
 
     def forward(self, x):
-        own.computed += len(x)
-        own.now += len(x) * own.cost
+        spend(len(x))
         return self.last(self.inner(self.first(x)))
 
 
@@ -208,13 +214,13 @@ class SharesTest(unittest.TestCase):
         def gradient_only(x):
             return x.detach() + (x - x.detach()).mean(0)
 
-        for inner in lambda x: x - x.mean(0), lambda x: x + own.rank, gradient_only:
+        for inner in lambda x: x - x.mean(0), lambda x: x + read("rank"), gradient_only:
             self.assert_refused(self.train(Model(inner)), "depends on the other samples")
         self.assert_refused(self.train(Model(lambda x: x + torch.ones(8, 1, 1))), "fails on a part")
 
     def test_a_model_with_side_effects_is_never_called_again(self):
         def stash(x):
-            own.extra = x.mean().square()
+            write("extra", x.mean().square())
             return x
 
         hooked = nn.Tanh()
@@ -247,6 +253,36 @@ class SharesTest(unittest.TestCase):
         self.assertEqual(self.train(Model())[3:], [12] + [8] * 12 + [24, 12, 12])
         inner = nn.Softmax(0)
         self.assert_refused(self.train(Model()), "other samples")
+
+    def test_a_setting_of_one_rank_applies_to_all_of_its_rows(self):
+        class Scale(nn.Module):
+            def __init__(self):
+                super().__init__()
+                self.tensor, self.config = torch.ones(1), types.SimpleNamespace(scale=1)
+                self.register_buffer("buffer", torch.ones(1))
+
+            def forward(self, x):
+                return x * self.tensor * self.buffer * self.config.scale * options.scale
+
+        def change(model, step):
+            value = [1 + own.rank * (step == at) for at in range(4, 8)]
+            model.body.inner.config.scale, options.scale = value[:2]
+            model.body.inner.buffer.fill_(value[2])
+            if step == 7:
+                model.body.inner.tensor.fill_(value[3])
+
+        self.before = change
+        self.steps = 8
+        self.assertEqual(self.train(Model(Scale()))[3:], [12, 8, 8, 8, 8])
+
+    def test_a_branch_on_one_sample_applies_to_the_whole_batch(self):
+        def with_outlier(step, batch=self.batch):
+            x, y = batch(step)
+            x[-1] *= 1000 if step == 3 else 1
+            return x, y
+
+        self.batch = with_outlier
+        self.assertEqual(self.train(Model(lambda x: x / 255 if x.max() > 50 else x))[3:], [12, 12])
 
     def test_unequal_learning_rates_end_the_shares_at_once(self):
         self.lr = lambda step: own.rank if step == 3 else 0.1

@@ -16,6 +16,7 @@ from .._group.usage import usage
 from .._patch import intercept
 from . import trial
 from .rows import Arguments, Division, Forward, Indivisible, Pass, Peers, divide, loans_for
+from .state import state_of
 
 GAIN = 1.04  # required of a new division
 LIGHTER = 4  # an inner part is tried first if it sends this many times fewer bytes
@@ -110,7 +111,7 @@ class Lender:
         self._has_offered = True
         signature = arguments.signature() if arguments else 0
         is_like = ((self.phase is Phase.TRY or signature in self._signatures)
-                   and self._state == trial.state_of(self._untried[0]))
+                   and self._state == state_of(self._untried[0]))
         own = Offer(arguments.rows if arguments and is_like else 0, signature, self.speed,
                     self.lr, self.problem if self.phase is Phase.DIVIDE else "")
         offers = [Offer(*reply) if reply else own._replace(problem="a rank is lost")
@@ -199,5 +200,5 @@ class Lender:
         self.phase = Phase.TRY
         self.problem = ""
         self._untried = modules
-        self._state = trial.state_of(modules[0])
+        self._state = state_of(modules[0])
         self._signatures.clear()

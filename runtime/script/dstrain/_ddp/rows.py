@@ -7,6 +7,7 @@ gradients then arise on another rank, but have the same sum. trial.py checks the
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import heapq
 import math
@@ -21,6 +22,7 @@ from torch.utils import _pytree
 from .._group import process_group
 from .._group.collectives import Collective, Value
 from .._group.usage import usage
+from .._patch import intercept
 
 MEAN = 1  # at::Reduction
 SMALL = 4  # a larger batch never shrinks to one row, which a model may squeeze away
@@ -212,11 +214,22 @@ class Pass:
         self.problem = ""  # why this rank has computed its whole batch after all
 
     def _compute(self, values: list[object], rows: int) -> list[Any]:
-        """Returns the outputs followed by their weights, or nothing if the module fails."""
+        """Returns the outputs, their weights, and a checksum of the tensors that the module has
+        read as Python values, on which it may branch. Returns nothing if the module fails."""
+        def record(call: Forward, tensor: Tensor) -> object:
+            read.append(call(tensor))
+            return read[-1]
+
+        read: list[object] = []
         try:
-            outputs, self._tree = _pytree.tree_flatten(self._arguments.call(self._forward, values))
+            with contextlib.ExitStack() as undo:
+                for name in "__bool__", "__float__", "__int__", "item":
+                    undo.callback(intercept((Tensor, name), record).remove)
+                result = self._arguments.call(self._forward, values)
+            outputs, self._tree = _pytree.tree_flatten(result)
             check_types(outputs, "returns")
-            return [*outputs, *(weight_of(output, rows) for output in outputs)]
+            return [*outputs, *(weight_of(output, rows) for output in outputs),
+                    zlib.crc32(repr(read).encode())]
         except Exception as error:  # it recurs with the whole batch, unless the size has caused it
             self.problem = f"the model fails on a part of a batch ({error!r:.200})"
             return []
@@ -244,9 +257,9 @@ class Pass:
                     for owner, (rows, *values) in peers.post(parcels).items()}
         own = self._compute(arguments.part(0, kept), kept)
         returned = peers.post(computed)
-        if returned.keys() == lent.keys() and own:
+        parts = [own, *returned.values()]
+        if returned.keys() == lent.keys() and all(parts) and len({p.pop() for p in parts}) == 1:
             try:
-                parts = [own, *returned.values()]
                 self._link(own, computed, returned)
                 columns = [[part[i] for part in parts] for i in range(len(own))]
                 outputs = list(map(merge, columns, columns[len(own) // 2 :]))

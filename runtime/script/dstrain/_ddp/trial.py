@@ -23,7 +23,6 @@ from .._group.usage import usage
 from .._patch import intercept
 from .._torch.tensors import Digests, digests
 from .rows import (
-    PLAIN,
     Arguments,
     Forward,
     Indivisible,
@@ -35,10 +34,10 @@ from .rows import (
     tensors_in,
     weight_of,
 )
+from .state import has_hooks, state_of
 
 TOLERANCE = 1e-4  # relative error in float32 on CPUs
 ROUGH_TOLERANCE = 2e-2  # with 16 bits, and on GPUs, which may use TF32
-OF_MODULE = {"forward", *vars(nn.Module())} - {"training", "_buffers"}
 LOCAL_GRADIENTS = "the script uses a rank's own gradients before they are summed"
 
 
@@ -47,26 +46,6 @@ def candidates(model: nn.Module) -> list[nn.Module]:
     sizes = {part: sum(map(torch.numel, part.parameters())) for part in model.modules()}
     return [part for part, size in sizes.items()
             if 2 * size > sizes[model] and not isinstance(part, torch.jit.ScriptModule)]
-
-
-def _outline(value: object, depth: int) -> object:
-    if isinstance(value, (dict, list, tuple)) and depth:
-        parts = value.values() if isinstance(value, dict) else value
-        return [_outline(part, depth - 1) for part in parts] if len(value) < 64 else len(value)
-    return value if isinstance(value, PLAIN) else id(value)
-
-
-def state_of(module: nn.Module) -> list[object]:
-    """Summarises the attributes and hooks of all layers. A trial holds while these stay equal."""
-    return [_has_hooks(module), *(_outline(value, 2) for layer in module.modules()
-                                  for name, value in vars(layer).items() if name not in OF_MODULE)]
-
-
-def _has_hooks(module: nn.Module) -> bool:
-    """The module's own hooks surround the divided call, and so see the whole batch."""
-    return (any(layer._forward_hooks or layer._forward_pre_hooks or layer._backward_hooks
-                for layer in module.modules() if layer is not module)
-            or any(weight._backward_hooks for weight in module.parameters()))
 
 
 def _contents(module: nn.Module, arguments: Arguments) -> Digests:
@@ -120,7 +99,7 @@ class Observer:
             self.problem = "the backward pass repeats the whole model"
         elif self._accumulated and self._accumulated != _gradients(self.module):
             self.problem = LOCAL_GRADIENTS
-        elif sent != usage.bytes or _has_hooks(self.module):
+        elif sent != usage.bytes or has_hooks(self.module):
             self.problem = "the model's layers have hooks, or call collectives"
         elif state != state_of(self.module) or contents != _contents(self.module, arguments):
             self.problem = "a forward pass changes the model's state, as batch normalisation does"
