@@ -260,7 +260,7 @@ static void report_extra(struct reading *r)
 	static const char *const meant[][2] = { { "eval", "--data" },
 						{ "sample", "--prompt" },
 						{ "plan", "--links" },
-						{ "export", "-o" } };
+						{ "export", "--output" } };
 	const char *extra = r->flags->operands[r->command->most];
 	SCOPED_BUF struct buf hint = { 0 };
 
