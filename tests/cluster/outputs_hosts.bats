@@ -54,7 +54,7 @@ copies() {
 	lab exec h2 rm -rf /root/.cache/dstrain/work
 	echo mine >model.pt
 	cat >work.sh <<-'END'
-		[ ! -e out ] || { echo found $(cat model.pt out/last.ckpt latest/hard.ckpt both passed); exit; }
+		[ ! -e out ] || { echo found $(cat model.pt out/last.ckpt latest/hard.ckpt both passed); seq 5 $((5 + RANK)) >>both; exit; }
 		seq 0 $RANK >both
 		echo 1 >passed # as if rank 1 had written this, and rank 0 had received it
 		[ $RANK = 0 ] || { echo 2 >>passed; exit; }
@@ -83,6 +83,7 @@ copies() {
 	run -0 user resume run
 	refute_output --partial warning
 	cmp passed run/outputs/passed
+	assert_equal "$(cat run/outputs.hosts/h2/{,restart-*/}both | xargs)" '0 1 0 5 6'
 	assert_equal "$(grep -h found run/logs/rank-*.log)" $'found new new new 0 1 2\nfound new new new 0 1 2'
 }
 

@@ -47,9 +47,10 @@ struct output_round {
 	size_t width;		   /* hosts served in parallel */
 	struct output_host *hosts; /* [count], in rank order; those without a session are skipped */
 	size_t count;
-	bool complete; /* the program has ended, and all its files have been frozen */
-	bool is_first; /* it is watched, and none of its saves has been seen to end */
-	bool shares;   /* its ranks fetch the files that they open from each other */
+	bool complete;	 /* the program has ended, and all its files have been frozen */
+	bool is_first;	 /* it is watched, and none of its saves has been seen to end */
+	bool is_restart; /* an earlier start may have left versions in outputs.hosts/ */
+	bool shares;	 /* its ranks fetch the files that they open from each other */
 
 	/* While the program runs. */
 	struct output_watch watch;

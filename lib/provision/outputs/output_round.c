@@ -371,6 +371,14 @@ static bool is_frozen(const struct output_pass *pass, struct output_host *host)
 	return true;
 }
 
+/* A host's own versions are not restored, so a restart's must not replace them. Caller frees. */
+static char *versions_folder(const struct output_round *round, const struct output_host *host)
+{
+	if (!round->is_restart)
+		return xstrdup(host->name);
+	return xasprintf("%s/restart-%.3f", host->name, (double)round->local.since_ns / 1e9);
+}
+
 /* Adds the files that are kept for the user, but never restored. Half-written ones are not worth
  * their transfer once the program has saved again. */
 static void add_beside(struct output_pass *pass, struct output_files *files)
@@ -381,13 +389,14 @@ static void add_beside(struct output_pass *pass, struct output_files *files)
 	     host < pass->round->hosts + pass->round->count; host++)
 		for (size_t i = 0; i < host->listed.count; i++) {
 			struct output_file file = host->listed.entries[i];
+			SCOPED_FREE char *folder = versions_folder(pass->round, host);
 
 			if (!file.digest[0] || !(file.flags & (OUTPUT_OVERRULED | OUTPUT_DOUBTFUL)))
 				continue;
-			file.name = file.flags & OUTPUT_OVERRULED
-					    ? xasprintf(BACKUP_BESIDE "hosts/%s/%s", host->name,
-							file.name)
-					    : xasprintf(BACKUP_BESIDE "partial/%s", file.name);
+			file.name =
+				file.flags & OUTPUT_OVERRULED
+					? xasprintf(BACKUP_BESIDE "hosts/%s/%s", folder, file.name)
+					: xasprintf(BACKUP_BESIDE "partial/%s", file.name);
 			output_files_add(&added, &file);
 			free(file.name);
 		}
@@ -432,9 +441,8 @@ static void log_omissions(const struct output_pass *pass, const struct output_ho
 			 host->name, count, count == 1 ? "" : "s", name, pass->round->run_dir);
 	count = count_flagged(host, OUTPUT_WANTED | OUTPUT_OVERRULED, &name);
 	if (count)
-		log_info("%s: another host also wrote %zu file%s, such as '%s'; this host's "
-			 "versions "
-			 "are in '%s/" RUNDIR_OVERRULED "/%s'",
+		log_info("%s: another host also wrote %zu file%s, such as '%s'; they are not "
+			 "merged, and this host's versions are in '%s/" RUNDIR_OVERRULED "/%s'",
 			 host->name, count, count == 1 ? "" : "s", name, pass->round->run_dir,
 			 host->name);
 	if (pass->round->limit)

@@ -161,6 +161,7 @@ struct outputs *outputs_new(const struct outputs_env *env)
 				       .patterns = env->patterns,
 				       .command = env->command,
 				       .limit = env->limit,
+				       .is_restart = env->resumes,
 				       .local = { .is_users = env->is_users, .arg = env->arg },
 				       .width = env->width };
 	outputs->round.backup = backup_new(&(struct backup_env){ .kind = BACKUP_OUTPUTS,
@@ -406,6 +407,7 @@ static struct output_round new_round(struct outputs *outputs, struct host_sessio
 	next.hosts = NULL;
 	next.count = 0;
 	next.complete = false;
+	next.is_restart |= outputs->begun;
 	next.is_first = outputs->env.every_s > 0;
 	next.watch = (struct output_watch){ 0 };
 	for (size_t i = 0; i < sessions->count; i++) {
