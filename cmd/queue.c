@@ -1,5 +1,6 @@
 /* dstrain queue: many jobs on the same machines. */
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "cmd/cli/output.h"
@@ -9,16 +10,21 @@
 #include "cmd/queue/list.h"
 #include "cmd/queue/serve.h"
 #include "lib/base/error.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/queue/job_ids.h"
 #include "lib/queue/job_process.h"
 #include "lib/queue/job_queue.h"
+#include "lib/schedule/policy.h"
+#include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 
-static const char *const words[] = { "add", "rm", "pause", "resume", "top", "serve", NULL };
+static const char *const words[] = {
+	"add", "rm", "pause", "resume", "top", "policy", "serve", NULL
+};
 
 /* Words that change jobs, with their events in the journal. */
 static const struct change {
@@ -123,6 +129,35 @@ static int change_jobs(struct job_queue *queue, const struct change *change,
 	return status == EXIT_DONE ? status : output_failure(status, &err);
 }
 
+/* Sets the policy if a name is given, and prints it. */
+static int run_policy(const struct job_queue *queue, const struct flags *flags)
+{
+	SCOPED_FREE char *path = path_join(queue->journal.dir, QUEUE_POLICY_FILE);
+	const struct schedule_policy *policy = queue_serve_policy(queue);
+	const char *name = policy ? policy->entry.name : NULL;
+	SCOPED_JSON struct json *json = json_object_new();
+	struct error err;
+
+	if (flags->operand_count > 1) {
+		name = flags->operands[1];
+		if (!output_find(&schedule_policies, name, &err))
+			return output_failure(EXIT_USAGE, &err);
+		if (file_write(path, name, strlen(name), &err) < 0 ||
+		    server_retire(queue, false, &err) < 0)
+			return output_failure(EXIT_FAILED, &err);
+	} else if (!name) {
+		error_set(&err, "'%s' names no policy; set one with `dstrain queue policy NAME`",
+			  path);
+		return output_failure(EXIT_FAILED, &err);
+	}
+	json_add_text(json, "policy", name);
+	if (flags->json)
+		output_json(json);
+	else
+		puts(name);
+	return EXIT_DONE;
+}
+
 /* For the queue itself: the process of a job. It reads only the events of that job. */
 static int run_job_process(const struct queue_flags *flags)
 {
@@ -149,7 +184,7 @@ static bool has_flags_of_add(const struct queue_flags *flags)
 	       flags->train.job.adapts || flags->train.job.emulate || flags->train.job.links ||
 	       flags->train.notify || flags->train.patience_s > 0 || flags->train.orphans_s > 0 ||
 	       flags->train.alert || flags->train.alert_s > 0 || flags->after || flags->retries ||
-	       flags->trains;
+	       flags->duration_s > 0 || flags->trains;
 }
 
 static int refuse_word(const char *word, struct error *err)
@@ -185,6 +220,10 @@ static int check_words(const struct queue_flags *flags, struct error *err)
 		i++;
 	if (!words[i])
 		return refuse_word(word, err);
+	if (strcmp(word, "policy") == 0)
+		return flags->train.common.operand_count <= 2
+			       ? 0
+			       : error_set(err, "'dstrain queue policy' takes one name");
 	if (strcmp(word, "serve") == 0)
 		return flags->train.common.operand_count == 1
 			       ? 0
@@ -207,6 +246,8 @@ static int run_word(struct job_queue *queue, const char *word, const struct queu
 			return change_jobs(queue, &changes[i], flags);
 	if (strcmp(word, "add") == 0)
 		return queue_add_job(queue, flags);
+	if (strcmp(word, "policy") == 0)
+		return run_policy(queue, &flags->train.common);
 	if (strcmp(word, "job") == 0)
 		return run_job_process(flags);
 	if (job_queue_read(queue, &err) < 0)
@@ -260,6 +301,9 @@ static const struct flag queue_flag_table[] = {
 	    "start after these jobs succeed, such as 3 or 3,5-7; can be repeated" },
 	  "JOBS",
 	  .repeat = FLAG_JOINED },
+	{ { "duration", OPT_SECONDS, TO(duration_s), "0s",
+	    "estimated time on the job's minimum ranks; 0s: unknown", .min = 0, .max = 1e9 },
+	  "TIME" },
 	{ { "retries", OPT_COUNT, TO(retries), "0", "restart a failed job up to this many times",
 	    .min = 0, .max = 1e6 },
 	  "COUNT" },
@@ -288,6 +332,7 @@ static const struct help_item queue_subcommands[] = {
 	{ "pause JOBS", "save a checkpoint and release the jobs' slots" },
 	{ "resume JOBS", "queue paused or failed jobs again" },
 	{ "top JOBS", "move jobs to the front of the queue" },
+	{ "policy [NAME]", "show or set the scheduling policy, such as aryl" },
 	{ "serve", "run the queue server; normally started automatically" },
 	{ 0 },
 };

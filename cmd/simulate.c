@@ -23,26 +23,16 @@ struct policies {
 	size_t count;
 };
 
-static int refuse_policy(const char *name, struct error *err)
-{
-	const char *names[POLICIES];
-	size_t count = 0;
-
-	for (; schedule_policies.entries[count]; count++)
-		names[count] = schedule_policies.entries[count]->name;
-	return output_unknown("policy", name, names, count, "dstrain list policy", err);
-}
-
 /* "fifo,least" */
 static int read_policies(struct policies *policies, const char *text, struct error *err)
 {
 	for (;;) {
 		size_t length = strcspn(text, ",");
 		SCOPED_FREE char *name = xstrndup(text, length);
-		const struct entry *entry = registry_find(&schedule_policies, name);
+		const struct entry *entry = output_find(&schedule_policies, name, err);
 
 		if (!entry)
-			return refuse_policy(name, err);
+			return -1;
 		if (policies->count == POLICIES)
 			return error_set(err, "--policy lists more than %d policies", POLICIES);
 		policies->items[policies->count++] =

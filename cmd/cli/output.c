@@ -18,6 +18,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/base/table.h"
+#include "lib/config/registry.h"
 #include "lib/protocol/exit_status.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
@@ -125,6 +126,22 @@ int output_unknown(const char *kind, const char *word, const char *const *names,
 
 	return near ? error_set(err, "unknown %s '%s'; did you mean '%s'?", kind, word, near)
 		    : error_set(err, "unknown %s '%s'; see `%s`", kind, word, see);
+}
+
+const struct entry *output_find(const struct registry *registry, const char *name,
+				struct error *err)
+{
+	SCOPED_FREE char *see = xasprintf("dstrain list %s", registry->category);
+	SCOPED_FREE const char **names = NULL;
+	size_t count = 0;
+
+	for (const struct entry *const *entry = registry->entries; *entry; entry++) {
+		if (strcmp((*entry)->name, name) == 0)
+			return *entry;
+		ARRAY_APPEND(names, count, (*entry)->name);
+	}
+	output_unknown(registry->category, name, names, count, see, err);
+	return NULL;
 }
 
 int output_failure(int status, const struct error *why)

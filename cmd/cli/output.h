@@ -10,6 +10,7 @@
 
 struct error;
 struct json;
+struct registry;
 struct table;
 
 void output_json(const struct json *json);
@@ -32,6 +33,9 @@ struct json *output_lines_json(const char *text);
 /* Fails with "unknown KIND 'WORD'", and suggests one of `names` or else the command `see`. */
 int output_unknown(const char *kind, const char *word, const char *const *names, size_t count,
 		   const char *see, struct error *err);
+/* Finds an entry, or fails as output_unknown does. */
+const struct entry *output_find(const struct registry *registry, const char *name,
+				struct error *err);
 /* Logs the error; returns the exit status. */
 int output_failure(int status, const struct error *why);
 /* Logs an error; returns EXIT_USAGE. */

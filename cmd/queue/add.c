@@ -138,13 +138,15 @@ static int add_run_dir(struct adding *adding, struct job_queue *queue, struct er
 	return 0;
 }
 
-/* Adds --after and --retries. */
+/* Adds --after, --retries and --duration. */
 static int add_chain(struct adding *adding, struct job_queue *queue, struct error *err)
 {
 	const struct queue_flags *flags = adding->flags;
 	SCOPED(job_ids_release) struct job_ids ids = { 0 };
 	struct json *after;
 
+	if (flags->duration_s > 0)
+		json_add_real(adding->facts, "duration_s", flags->duration_s);
 	if (flags->retries)
 		json_add_count(adding->facts, "retries", flags->retries);
 	if (!flags->after)

@@ -10,6 +10,7 @@ struct queue_flags {
 	struct train_flags train;
 	char *after; /* all values of --after, separated by commas */
 	size_t retries;
+	double duration_s;
 	bool trains; /* --train */
 };
 

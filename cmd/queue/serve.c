@@ -30,6 +30,7 @@
 #include "lib/queue/prune.h"
 #include "lib/queue/queue_lock.h"
 #include "lib/queue/spawn.h"
+#include "lib/schedule/policy.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/lock.h"
@@ -75,6 +76,16 @@ struct json *queue_serve_view(const struct job_queue *queue)
 	SCOPED_FREE char *path = path_join(queue->journal.dir, VIEW);
 
 	return file_read_json(path, SIZE_MAX / 2);
+}
+
+const struct schedule_policy *queue_serve_policy(const struct job_queue *queue)
+{
+	SCOPED_FREE char *path = path_join(queue->journal.dir, QUEUE_POLICY_FILE);
+	SCOPED_BUF struct buf name = { 0 };
+
+	if (file_read(&name, path, 1024, IGNORE_ERROR) < 0 && !file_exists(path))
+		return (const void *)schedule_policies.entries[0];
+	return (const void *)registry_find(&schedule_policies, buf_text(&name));
 }
 
 /* Ends the attempts of jobs whose process is gone, as after a reboot. */
@@ -134,7 +145,8 @@ static double idle_s(struct server *server)
 
 		if (job->stops || (job->state == QUEUE_WAITING && is_asking(server, job)) ||
 		    (job->state == QUEUE_RUNNING && job->run_dir &&
-		     (!live->trains || live_changes(live) || !live->times.measured)))
+		     (!live->trains || live_changes(live) || live->starting > 0 ||
+		      !live->times.measured)))
 			return SOON_S;
 		if (job->aborted && queue_job_is_ready(job, INFINITY))
 			wait_s = fmin(wait_s, WAIT_S);
@@ -179,9 +191,10 @@ static double usual_s(const struct queue_decision *decision)
 		const struct decision_job *job = &decision->jobs[i];
 
 		if (job->times.measured && job->steps_left > 0) {
-			SCOPED_FREE double *step_s = step_times_fill(&job->times, 1);
+			size_t least = decision->queue->jobs[i].least;
+			SCOPED_FREE double *step_s = step_times_fill(&job->times, least);
 
-			sum_s += job->steps_left * step_s[1];
+			sum_s += (job->steps_done + job->steps_left) * step_s[least];
 			count++;
 		}
 	}
@@ -196,6 +209,7 @@ static struct queue_decision decide_all(struct server *server)
 					   .jobs = xcalloc(queue->count + 1,
 							   sizeof(*decision.jobs)),
 					   .count = queue->count,
+					   .policy = queue_serve_policy(queue),
 					   .pause_s = PAUSE_S,
 					   .now = clock_wall() };
 
@@ -204,10 +218,14 @@ static struct queue_decision decide_all(struct server *server)
 		const struct live *live = lives_get(&server->lives, job->id);
 		double steps =
 			live->steps ? (double)live->steps : json_get_real(job->facts, "steps", NAN);
+		double left = steps - (double)live->step;
 
 		decision.jobs[i] = (struct decision_job){
 			.fixed = is_fixed(server, job, decision.now),
-			.steps_left = steps - (double)live->step,
+			.steps_left = left >= 0 ? left * live->scale : NAN,
+			.steps_done = live->first_batch > 0 ? live->done : (double)live->step,
+			.duration_s = json_get_real(job->facts, "duration_s", 0),
+			.restart_s = live->restart_s,
 			.times = live->times,
 		};
 	}

@@ -7,6 +7,9 @@
 struct error;
 struct job_queue;
 struct json;
+struct schedule_policy;
+
+#define QUEUE_POLICY_FILE "policy"
 
 /* Runs jobs until none can start. Returns immediately if another server is running. */
 int queue_serve(struct job_queue *queue);
@@ -15,6 +18,8 @@ void queue_serve_start(struct job_queue *queue);
 /* Returns the server's latest state, whose member "jobs" maps job IDs to objects, or NULL. Caller
  * frees. */
 struct json *queue_serve_view(const struct job_queue *queue);
+/* Returns NULL if the policy's file is damaged. The server then uses the default. */
+const struct schedule_policy *queue_serve_policy(const struct job_queue *queue);
 
 bool server_is_active(const struct job_queue *queue);
 /*

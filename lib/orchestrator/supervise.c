@@ -226,6 +226,7 @@ static void report_status(void *arg, struct json *out)
 		struct progress_totals totals = programs_totals(w->s->programs);
 
 		status_add_totals(out, &totals);
+		json_add_real(out, "rank_batch", w->rank_batch);
 	} else if (w->s->progress) {
 		struct progress_totals totals = progress_totals(w->s->progress);
 

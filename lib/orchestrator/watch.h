@@ -103,6 +103,7 @@ struct watch {
 	bool checkpointed;    /* the command has saved since changes of hosts were last applied */
 	bool saves_on_signal; /* its script handles SIGTERM */
 	double shares_logged; /* time at which its batch sizes were last logged */
+	double rank_batch;    /* mean samples per step on rank 0; 0: not reported yet */
 	unsigned divisions;   /* of its batch so far */
 	struct error failure; /* the failure to report */
 	struct channel *failing; /* the reporting worker; NULL: the orchestrator failed */

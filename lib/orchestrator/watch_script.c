@@ -81,7 +81,7 @@ static void record_shares(struct watch *w, const struct json *sizes)
 	log_info("batch size per rank:%s", buf_text(&text));
 }
 
-/* All keys are optional; the worker, _ddp/shares.py and _ddp/recovery.py send them. */
+/* All keys are optional; the worker and the modules in _ddp send them. */
 int watch_take_report(struct watch *w, const struct control_frame *frame, struct error *err)
 {
 	SCOPED_JSON struct json *json = json_parse(frame->payload, frame->length, err);
@@ -95,6 +95,8 @@ int watch_take_report(struct watch *w, const struct control_frame *frame, struct
 	w->checkpointed |= json_get_bool(json, "checkpointed", false);
 	w->s->script.has_checkpoint |= w->checkpointed;
 	w->s->script.skipped += json_get_count(json, "skipped", 0);
+	if (frame->rank == 0)
+		w->rank_batch = json_get_real(json, "batch", w->rank_batch);
 	if (w->s->progress && json_get(json, "shares"))
 		record_shares(w, json_get(json, "shares"));
 	if (w->s->script.advise_without && json_get(json, "slow_rank"))

@@ -12,14 +12,18 @@
 #include "lib/queue/forecast.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/machines.h"
+#include "lib/schedule/order.h"
 #include "lib/schedule/schedule.h"
 #include "lib/schedule/stretch.h"
 
 enum { EXPLAINED = 100 }; /* waiting jobs of a pool that get a reason, which takes linear time */
+enum { ROUNDS = 32 };	  /* most attempts to find numbers of slots that fit the jobs' hosts */
 
 /* Jobs that share machines, directly or through others: one pool of slots. */
 struct pool {
 	struct queue_decision *decision;
+	struct schedule_env env;
+	size_t *usable;	 /* [machines] slots for this queue */
 	size_t *free;	 /* [machines] slots that jobs of the pool can have */
 	size_t *members; /* [count] numbers of its jobs in the queue, without fixed ones */
 	struct schedule_job *jobs; /* [count] */
@@ -38,64 +42,84 @@ static const struct queue_job *job_of(const struct queue_decision *decision, siz
 	return &decision->queue->jobs[i];
 }
 
+static bool is_loan(const struct pool *pool, const struct queue_host *host)
+{
+	return machines_find(pool->decision->machines, host->machine)->loaned;
+}
+
 /* Slots of a host that a job could have, with those that it has. */
 static size_t room(const struct pool *pool, const struct queue_host *host)
 {
 	return numbers_min(pool->free[machine_of(pool->decision, host)], host->slots);
 }
 
-/* Labels each machine with the lowest machine index in its pool. */
+/* Labels each machine with the index of one machine in its pool. */
 static size_t *label_machines(const struct queue_decision *decision)
 {
 	size_t count = decision->machines->count, *labels = xcalloc(count + 1, sizeof(*labels));
-	bool changes = true;
 
 	for (size_t i = 0; i < count; i++)
 		labels[i] = i;
-	while (changes) {
-		changes = false;
-		for (size_t i = 0; i < decision->count; i++) {
-			const struct queue_job *job = job_of(decision, i);
-			size_t least = count;
+	for (size_t i = 0; i < decision->count; i++) {
+		const struct queue_job *job = job_of(decision, i);
 
-			for (size_t k = 0; !queue_job_is_over(job) && k < job->host_count; k++)
-				least = numbers_min(least,
-						    labels[machine_of(decision, &job->hosts[k])]);
-			for (size_t k = 0; !queue_job_is_over(job) && k < job->host_count; k++) {
-				size_t *label = &labels[machine_of(decision, &job->hosts[k])];
+		for (size_t k = 1; !queue_job_is_over(job) && k < job->host_count; k++) {
+			size_t from = labels[machine_of(decision, &job->hosts[k])];
+			size_t to = labels[machine_of(decision, &job->hosts[0])];
 
-				changes |= *label != least;
-				*label = least;
-			}
+			for (size_t m = 0; job->hosts[k].slots && from != to && m < count; m++)
+				labels[m] = labels[m] == from ? to : labels[m];
 		}
 	}
 	return labels;
 }
 
-static void add_job(struct pool *pool, size_t i, size_t most)
+/* Time that a job still needs on its minimum slots, where a step takes `step_s`. Without a total of
+ * steps, a job is expected to need as long again as it has run beyond its estimate. */
+static double estimate_s(const struct queue_decision *decision, size_t i, double step_s)
+{
+	const struct decision_job *known = &decision->jobs[i];
+	double done_s = known->times.measured ? known->steps_done * step_s : 0;
+
+	if (known->times.measured && !isnan(known->steps_left))
+		return known->steps_left * step_s;
+	return known->duration_s > 0 ? fabs(known->duration_s - done_s)
+				     : fmax(decision->usual_s, done_s);
+}
+
+/* The scheduler's step is a second of work on the minimum slots, so that equal estimates tie. */
+static void add_job(struct pool *pool, size_t i, size_t most, bool crowded)
 {
 	const struct queue_job *job = job_of(pool->decision, i);
 	const struct decision_job *known = &pool->decision->jobs[i];
 	double now = pool->decision->now;
 	size_t has = queue_job_slots(job);
-	double *step_s = step_times_fill(&known->times, most);
+	double *step_s = step_times_fill(&known->times, most), least_s = step_s[job->least];
+	struct schedule_job *added = &pool->jobs[pool->count];
 
-	pool->members[pool->count] = i;
-	pool->jobs[pool->count++] = (struct schedule_job){
+	for (size_t slots = 1; slots <= most; slots++)
+		step_s[slots] /= least_s;
+	pool->members[pool->count++] = i;
+	*added = (struct schedule_job){
 		.name = job->name,
 		.submitted = job->submitted,
 		.service_s = queue_job_service_s(job),
 		.waited_s = has ? job->waited_s : now - job->changed,
 		.trained_s = has ? now - job->began : 0,
-		.steps_left = known->times.measured ? known->steps_left
-						    : pool->decision->usual_s / step_s[1],
+		.steps_left = estimate_s(pool->decision, i, least_s),
 		.least = job->least,
 		.most = most,
 		.now = has,
 		.step_s = step_s,
 		.top = job->top,
 		.held = job->held,
+		.crowded = crowded,
+		.restart_s = has ? known->restart_s : 0,
 	};
+	for (size_t k = 0; k < job->host_count; k++) {
+		added->roams |= is_loan(pool, &job->hosts[k]);
+		added->lent += is_loan(pool, &job->hosts[k]) ? job->hosts[k].has : 0;
+	}
 }
 
 /* Lists the job's machines that do not answer or have other users. */
@@ -120,21 +144,27 @@ static void add_troubles(const struct queue_decision *decision, const struct que
 	}
 }
 
-/* Adds the job to its pool, unless the hosts have no room for it, even alone. */
+/* Adds the job to its pool, unless the hosts have no room for it, even alone. Without
+ * preemption, a job that waits only for fixed jobs still holds its position in the order. */
 static void admit(struct pool *pool, size_t i)
 {
 	const struct queue_job *job = job_of(pool->decision, i);
 	struct decision_job *out = &pool->decision->jobs[i];
 	SCOPED_BUF struct buf why = { 0 };
-	size_t most = 0;
+	size_t most = 0, usable = 0;
 
-	for (size_t k = 0; k < job->host_count; k++)
+	for (size_t k = 0; k < job->host_count; k++) {
 		most += room(pool, &job->hosts[k]);
-	most = most < job->most ? most : job->most;
+		usable += numbers_min(pool->usable[machine_of(pool->decision, &job->hosts[k])],
+				      job->hosts[k].slots);
+	}
+	most = numbers_min(most, job->most);
 	if (most >= job->least || job->held) {
-		add_job(pool, i, most < job->least ? job->least : most);
+		add_job(pool, i, most < job->least ? job->least : most, false);
 		return;
 	}
+	if (usable >= job->least && !pool->env.policy->pauses)
+		add_job(pool, i, job->least, true);
 	add_troubles(pool->decision, job, &why);
 	if (!why.length)
 		buf_addf(&why, "needs %zu slot%s, %s", job->least, job->least == 1 ? "" : "s",
@@ -142,60 +172,44 @@ static void admit(struct pool *pool, size_t i)
 	out->why = buf_take(&why);
 }
 
-/* Keeps slots that the job has, up to `wanted`: whole hosts before parts of some. */
-static size_t keep_slots(struct pool *pool, size_t i, size_t wanted)
+/* Orders hosts for a job that can take `left` slots of them. As in Aryl, its minimum prefers our
+ * own hosts, and further slots prefer loans, whose return then only shrinks it. */
+static double preference(bool is_minimum, bool loaned, bool in_use, size_t left)
 {
-	const struct queue_job *job = job_of(pool->decision, i);
-	size_t *slots = pool->decision->jobs[i].slots, kept = 0;
-
-	while (kept < wanted) {
-		size_t best = job->host_count, most = 0, take;
-
-		for (size_t k = 0; k < job->host_count; k++) {
-			size_t has = numbers_min(job->hosts[k].has, room(pool, &job->hosts[k]));
-
-			if (!slots[k] && has > most) {
-				most = has;
-				best = k;
-			}
-		}
-		if (best == job->host_count)
-			break;
-		take = most < wanted - kept ? most : wanted - kept;
-		slots[best] = take;
-		pool->free[machine_of(pool->decision, &job->hosts[best])] -= take;
-		kept += take;
-	}
-	return kept;
+	return (is_minimum && !loaned ? 4e6 : 0) + (in_use ? 2e6 : 0) + (loaned ? 1e6 : 0) +
+	       (double)left;
 }
 
-/* Adds slots: of the hosts that the job has already, then of those with the most free ones. */
-static size_t add_slots(struct pool *pool, size_t i, size_t wanted)
+/* Gives a job slots until it has `goal`; if `keeps`, only slots that it has now. Returns false if
+ * too few are free. */
+static bool fill(struct pool *pool, size_t i, size_t goal, bool keeps)
 {
 	const struct queue_job *job = job_of(pool->decision, i);
-	size_t *slots = pool->decision->jobs[i].slots, added = 0;
+	size_t *slots = pool->decision->jobs[i].slots;
 
-	while (added < wanted) {
-		size_t best = job->host_count, most = 0, take = 0;
+	for (size_t got; (got = decision_slots(pool->decision, i)) < goal;) {
+		size_t best = 0, take = 0;
+		double highest = 0;
 
 		for (size_t k = 0; k < job->host_count; k++) {
-			size_t free = pool->free[machine_of(pool->decision, &job->hosts[k])];
-			size_t left = numbers_min(job->hosts[k].slots - slots[k], free);
+			const struct queue_host *host = &job->hosts[k];
+			size_t limit = keeps ? numbers_min(host->has, host->slots) : host->slots;
+			size_t left = numbers_min(limit - slots[k], room(pool, host));
+			double value = preference(got < job->least, is_loan(pool, host),
+						  slots[k] || (!keeps && host->has), left);
 
-			if (left && (slots[k] ? left + (size_t)1e6 : left) > most) {
-				most = slots[k] ? left + (size_t)1e6 : left;
-				take = left;
+			if (left && value > highest) {
+				highest = value;
+				take = numbers_min(left, goal - got);
 				best = k;
 			}
 		}
-		if (best == job->host_count)
-			break;
-		take = take < wanted - added ? take : wanted - added;
+		if (!take)
+			return false;
 		slots[best] += take;
 		pool->free[machine_of(pool->decision, &job->hosts[best])] -= take;
-		added += take;
 	}
-	return added;
+	return true;
 }
 
 static void clear_slots(struct pool *pool, size_t i)
@@ -204,24 +218,76 @@ static void clear_slots(struct pool *pool, size_t i)
 	size_t *slots = pool->decision->jobs[i].slots;
 
 	for (size_t k = 0; k < job->host_count; k++) {
-		pool->free[machine_of(pool->decision, &job->hosts[k])] += slots[k];
+		if (slots[k])
+			pool->free[machine_of(pool->decision, &job->hosts[k])] += slots[k];
 		slots[k] = 0;
 	}
 }
 
-/* Running jobs keep their slots first, so that few jobs change hosts. */
-static void place(struct pool *pool)
+/* Frees one slot of a machine. A job above its minimum shrinks; if `moves`, a job that accepts
+ * loans takes another slot instead. */
+static bool evict(struct pool *pool, const char *machine, bool moves)
 {
-	SCOPED_FREE size_t *got = xcalloc(pool->count, sizeof(*got));
+	for (size_t i = pool->count; i-- > 0;) {
+		size_t member = pool->members[i], *slots = pool->decision->jobs[member].slots;
+		const struct queue_job *job = job_of(pool->decision, member);
+		size_t got = pool->slots[i] ? decision_slots(pool->decision, member) : 0;
+
+		for (size_t k = 0; got && k < job->host_count; k++) {
+			if (!slots[k] || strcmp(job->hosts[k].machine, machine) != 0 ||
+			    (moves ? !pool->jobs[i].roams || !fill(pool, member, got + 1, false)
+				   : got <= job->least))
+				continue;
+			slots[k]--;
+			pool->free[machine_of(pool->decision, &job->hosts[k])]++;
+			if (!moves) /* two jobs that swap hosts would wait for each other */
+				pool->slots[i] = got - 1;
+			return true;
+		}
+	}
+	return false;
+}
+
+/* With preemption, other jobs move to loans for a job that refuses them. */
+static bool place_minimum(struct pool *pool, size_t i)
+{
+	size_t member = pool->members[i], *slots = pool->decision->jobs[member].slots;
+	const struct queue_job *job = job_of(pool->decision, member);
+	int passes = pool->env.policy->pauses && !pool->jobs[i].roams ? 2 : 1;
+	bool fits = fill(pool, member, job->least, false);
+
+	for (int moves = 0; moves < passes; moves++)
+		for (size_t k = 0; k < job->host_count; k++)
+			while (!fits && slots[k] < job->hosts[k].slots &&
+			       evict(pool, job->hosts[k].machine, moves))
+				fits = fill(pool, member, job->least, false);
+	if (!fits)
+		clear_slots(pool, member);
+	pool->jobs[i].crowded = !fits;
+	return fits;
+}
+
+/* Running jobs keep their slots first, so that few jobs change hosts. Returns false if a job's
+ * hosts lack its slots, and limits that job for the next round. */
+static bool place(struct pool *pool)
+{
+	bool fits = true;
 
 	for (size_t i = 0; i < pool->count; i++)
-		got[i] = keep_slots(pool, pool->members[i], pool->slots[i]);
+		clear_slots(pool, pool->members[i]);
 	for (size_t i = 0; i < pool->count; i++)
-		if (got[i] < pool->slots[i])
-			got[i] += add_slots(pool, pool->members[i], pool->slots[i] - got[i]);
+		fill(pool, pool->members[i], pool->slots[i], true);
+	for (int roams = 0; roams < 2; roams++)
+		for (size_t i = 0; i < pool->count; i++)
+			if (pool->slots[i] && pool->jobs[i].roams == roams)
+				fits &= place_minimum(pool, i);
 	for (size_t i = 0; i < pool->count; i++)
-		if (got[i] && got[i] < pool->jobs[i].least)
-			clear_slots(pool, pool->members[i]);
+		if (!pool->jobs[i].crowded &&
+		    !fill(pool, pool->members[i], pool->slots[i], false)) {
+			pool->jobs[i].most = decision_slots(pool->decision, pool->members[i]);
+			fits = false;
+		}
+	return fits;
 }
 
 /* True if the job could have free slots, but would not finish sooner with them. */
@@ -231,7 +297,8 @@ static bool is_content(const struct pool *pool, const struct schedule_env *env, 
 
 	for (size_t k = 0; k < pool->count; k++)
 		used += pool->slots[k];
-	return pool->slots[i] && pool->slots[i] < pool->jobs[i].most && used < env->slots;
+	return pool->slots[i] && pool->slots[i] < pool->jobs[i].most &&
+	       used < env->slots + env->lent;
 }
 
 static void explain(struct pool *pool, const struct schedule_env *env, size_t i)
@@ -268,43 +335,39 @@ static bool is_idle_change(const struct pool *pool, const struct schedule_env *e
 		used += job->now;
 		if (pool->slots[i] == job->now)
 			continue;
-		saved_s -= 2 * env->pause_s;
+		saved_s -= 2 * (env->pause_s + job->restart_s);
 		saved_s += stretch_saves(job, job->now, pool->slots[i]);
 	}
-	return saved_s < 0 && used <= env->slots;
+	return saved_s < 0 && used <= env->slots + env->lent;
 }
 
-static void decide_pool(struct pool *pool, size_t slots)
+static void decide_pool(struct pool *pool)
 {
-	struct schedule_env env = { .jobs = pool->jobs,
-				    .job_count = pool->count,
-				    .slots = slots,
-				    .pause_s = pool->decision->pause_s };
+	const struct schedule_env *env = &pool->env;
 	SCOPED_FREE double *ends_s = xcalloc(pool->count, sizeof(*ends_s));
 	bool measured = false;
-	size_t waiting = 0;
+	size_t waiting = 0, rounds = 0;
 
-	pool->slots = xcalloc(pool->count, sizeof(*pool->slots));
-	schedule(pool->slots, &env);
-	if (is_idle_change(pool, &env))
-		for (size_t i = 0; i < pool->count; i++)
-			pool->slots[i] = pool->jobs[i].now;
-	place(pool);
-	for (size_t i = 0; i < pool->count; i++) {
-		if (pool->slots[i] || waiting < EXPLAINED)
-			explain(pool, &env, i);
-		waiting += !pool->slots[i] && !pool->jobs[i].held;
+	for (size_t i = 0; i < pool->count; i++)
 		measured |= pool->decision->jobs[pool->members[i]].times.measured != NULL;
-	}
 	if (measured)
-		forecast(ends_s, &env);
+		forecast(ends_s, env);
+	do {
+		schedule(pool->slots, env);
+		if (is_idle_change(pool, env))
+			for (size_t i = 0; i < pool->count; i++)
+				pool->slots[i] = pool->jobs[i].now;
+	} while (!place(pool) && ++rounds < ROUNDS);
 	for (size_t i = 0; i < pool->count; i++) {
 		struct decision_job *out = &pool->decision->jobs[pool->members[i]];
 
+		if (!out->why && (pool->slots[i] || waiting < EXPLAINED))
+			explain(pool, env, i);
+		waiting += !pool->slots[i] && !pool->jobs[i].held;
 		out->ends_s = isnan(out->steps_left) || !measured ? NAN : ends_s[i];
-		free((void *)(uintptr_t)pool->jobs[i].step_s);
 	}
-	free(pool->slots);
+	for (size_t i = 0; i < pool->count; i++)
+		free((void *)(uintptr_t)pool->jobs[i].step_s);
 }
 
 /* Lets fixed jobs keep what they have, and takes it out of the pool. */
@@ -355,21 +418,28 @@ static size_t usable_now(const struct queue_decision *decision, const struct mac
 void decide(struct queue_decision *decision)
 {
 	size_t machines = decision->machines->count, count = decision->count;
+	const struct machine *entries = decision->machines->entries;
 	SCOPED_FREE size_t *labels = label_machines(decision);
 	struct pool pool = { .decision = decision,
+			     .env = { .policy = decision->policy, .pause_s = decision->pause_s },
+			     .usable = xcalloc(machines + 1, sizeof(*pool.usable)),
+			     .slots = xcalloc(count + 1, sizeof(*pool.slots)),
 			     .free = xcalloc(machines + 1, sizeof(*pool.free)),
 			     .members = xcalloc(count + 1, sizeof(*pool.members)),
 			     .jobs = xcalloc(count + 1, sizeof(*pool.jobs)) };
 
+	pool.env.policy = order_policy(&pool.env);
+	pool.env.jobs = pool.jobs;
 	for (size_t i = 0; i < machines; i++)
-		pool.free[i] = usable_now(decision, &decision->machines->entries[i]);
+		if (!entries[i].loaned || pool.env.policy->borrows)
+			pool.free[i] = pool.usable[i] = usable_now(decision, &entries[i]);
 	keep_fixed(decision, pool.free);
 	for (size_t label = 0; label < machines; label++) {
-		size_t slots = 0;
-
+		pool.count = pool.env.slots = pool.env.lent = 0;
 		for (size_t i = 0; i < machines; i++)
-			slots += labels[i] == label ? pool.free[i] : 0;
-		pool.count = 0;
+			if (labels[i] == label)
+				*(entries[i].loaned ? &pool.env.lent : &pool.env.slots) +=
+					pool.free[i];
 		for (size_t i = 0; i < count; i++) {
 			const struct queue_job *job = job_of(decision, i);
 
@@ -378,11 +448,14 @@ void decide(struct queue_decision *decision)
 			    labels[machine_of(decision, &job->hosts[0])] == label)
 				admit(&pool, i);
 		}
+		pool.env.job_count = pool.count;
 		if (pool.count)
-			decide_pool(&pool, slots);
+			decide_pool(&pool);
 	}
 	free(pool.jobs);
 	free(pool.members);
+	free(pool.slots);
+	free(pool.usable);
 	free(pool.free);
 }
 

@@ -9,11 +9,15 @@
 
 struct job_queue;
 struct machines;
+struct schedule_policy;
 
 /* A queued job, with the progress reported by its run. */
 struct decision_job {
-	bool fixed;		 /* cannot be resized now, or a resize is pending */
-	double steps_left;	 /* NAN: unknown */
+	bool fixed;	   /* cannot be resized now, or a resize is pending */
+	double steps_left; /* NAN: unknown */
+	double steps_done;
+	double duration_s;	 /* the user's estimate, on its minimum slots; 0: none */
+	double restart_s;	 /* as in struct schedule_job */
 	struct step_times times; /* empty: it never ran */
 
 	/* out: */
@@ -26,11 +30,12 @@ struct decision_job {
 struct queue_decision {
 	const struct job_queue *queue;
 	const struct machines *machines;
-	struct decision_job *jobs; /* [count], in queue order */
-	size_t count;		   /* the queue may have grown since */
-	double pause_s;		   /* time that a job loses when its slots change */
-	double usual_s;		   /* assumed single-rank duration of a job that never ran */
-	double now;		   /* Unix time */
+	const struct schedule_policy *policy; /* NULL: the default */
+	struct decision_job *jobs;	      /* [count], in queue order */
+	size_t count;			      /* the queue may have grown since */
+	double pause_s;			      /* time that a job loses when its slots change */
+	double usual_s;			      /* assumed duration_s of a job without an estimate */
+	double now;			      /* Unix time */
 };
 
 void decide(struct queue_decision *decision);

@@ -153,7 +153,7 @@ static void dispatch_start(const struct dispatch_env *env, const struct queue_de
 	log_info("job %u, %s: starting; ranks: %zu", job->id, job->name, queue_job_slots(job));
 	hosts = write_hosts(env->queue, job, &err);
 	live->trains = live->stopping = false;
-	live->resized = live->looked = live->since = 0;
+	live->resized = live->looked = live->since = live->starting = 0;
 	live->process = hosts ? spawn_job(env->queue, job, &err) : 0;
 	if (live->process <= 0) {
 		live->process = 0;

@@ -35,6 +35,7 @@ static double pass(struct schedule_job *jobs, const size_t *slots, size_t count)
 		if (!slots[i] && job->now)
 			job->waited_s = 0;
 		job->now = slots[i];
+		job->lent = job->lent < job->now ? job->lent : job->now;
 		job->service_s += passed_s * (double)slots[i];
 		*(slots[i] ? &job->trained_s : &job->waited_s) += passed_s;
 		if (slots[i] && !isnan(job->steps_left))

@@ -53,7 +53,7 @@ struct live *lives_get(struct lives *lives, unsigned id)
 	lives->entries = xrealloc(lives->entries, lives->count + 1, sizeof(*lives->entries));
 	memmove(&lives->entries[i + 1], &lives->entries[i],
 		(lives->count++ - i) * sizeof(*lives->entries));
-	lives->entries[i] = (struct live){ .id = id };
+	lives->entries[i] = (struct live){ .id = id, .scale = 1 };
 	return &lives->entries[i];
 }
 
@@ -85,6 +85,11 @@ void live_put(const struct live *live, struct json *to)
 		json_add_count(to, "step", live->step);
 	if (live->steps)
 		json_add_count(to, "steps", live->steps);
+	if (live->first_batch > 0) {
+		json_add_real(to, "first_batch", live->first_batch);
+		json_add_real(to, "done", live->done);
+		json_add_real(to, "restart_s", live->restart_s);
+	}
 }
 
 static void take_times(struct step_times *out, const struct json *times)
@@ -115,6 +120,9 @@ void live_take(struct live *live, const struct json *from)
 	step_times_release(&planned);
 	live->step = json_get_count(from, "step", 0);
 	live->steps = json_get_count(from, "steps", 0);
+	live->first_batch = json_get_real(from, "first_batch", 0);
+	live->done = json_get_real(from, "done", 0);
+	live->restart_s = json_get_real(from, "restart_s", 0);
 }
 
 /* Returns the first reply of the job's run, or NULL. Frees the request. */
@@ -174,9 +182,9 @@ static void measure(struct live *live, const struct queue_job *job, size_t ranks
 		live->from = live->step;
 		live->planned = 0;
 	} else if (steps >= STEPS && seconds >= MEASURE_S) {
-		step_times_note(&live->times, ranks, seconds / (double)steps);
+		step_times_note(&live->times, ranks, seconds / (double)steps / live->scale);
 		if (ranks == queue_job_slots(job) && steps >= AGAIN * live->planned) {
-			network_plan(&live->times, job, live->from);
+			network_plan(&live->times, job, live->from, live->first_batch > 0);
 			live->planned = steps;
 		}
 	}
@@ -198,17 +206,38 @@ static void take_lost(struct live *live, const struct json *status)
 	live->lost = xasprintf("training without %s: %s", host, why ? why : "connection lost");
 }
 
+/* Takes the samples in a step of a script, which are 0 while it starts. */
+static void take_batch(struct live *live, double batch)
+{
+	if (batch > 0) {
+		live->first_batch = live->first_batch > 0 ? live->first_batch : batch;
+		live->scale = batch / live->first_batch;
+		if (live->starting > 0)
+			live->restart_s = clock_now() - live->starting;
+		live->starting = 0;
+	} else if (live->starting == 0) {
+		live->starting = clock_now();
+	}
+}
+
 static void take_status(struct live *live, const struct queue_job *job, const struct json *status)
 {
-	live->step = json_get_count(status, "step", live->step);
+	uint64_t step = json_get_count(status, "step", 0);
+	size_t ranks = count_ranks(job, status);
+
+	if (json_get(status, "rank_batch"))
+		take_batch(live, json_get_real(status, "rank_batch", 0) * (double)ranks);
+	if (step > live->step)
+		live->done += (double)(step - live->step) * live->scale;
+	live->step = step ? step : live->step;
 	live->steps = json_get_count(status, "steps", live->steps);
-	live->trains |= json_get_count(status, "step", 0) > 0 || json_get(status, "command");
+	live->trains |= step > 0 || json_get(status, "command");
 	if (!live_changes(live) || has_changed(job, status))
 		live->resized = 0;
-	if (live->resized > 0 || !live->trains)
+	if (live->resized > 0 || !live->trains || live->starting > 0)
 		live->since = 0;
 	else
-		measure(live, job, count_ranks(job, status));
+		measure(live, job, ranks);
 	take_lost(live, status);
 }
 

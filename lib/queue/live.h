@@ -28,6 +28,11 @@ struct live {
 	size_t ranks;	  /* ranks during the measurement */
 	uint64_t planned; /* steps after `from` that the last plan is based on; 0: none */
 	char *lost;	  /* reason why one of its hosts is missing; NULL: none is */
+	/* A script's batch may depend on its ranks. `times` and `done` therefore count steps of
+	 * `first_batch` samples, and `scale` is the current batch divided by that. */
+	double first_batch, scale, done;
+	double starting;  /* clock_now since which a script has been starting; 0: it is not */
+	double restart_s; /* duration of its last start */
 };
 
 struct lives {

@@ -1,7 +1,6 @@
 /* Network between the hosts of a job, as far as it is known. */
 #include "lib/queue/network.h"
 
-#include <stdbool.h>
 #include <stdlib.h>
 
 #include "lib/base/error.h"
@@ -150,7 +149,8 @@ static struct network find_network(const struct queue_job *job)
 	return best;
 }
 
-void network_plan(struct step_times *times, const struct queue_job *job, uint64_t from)
+void network_plan(struct step_times *times, const struct queue_job *job, uint64_t from,
+		  bool is_script)
 {
 	double ranks = (double)queue_job_slots(job);
 	struct exchanged sum = read_steps(job, from);
@@ -170,7 +170,16 @@ void network_plan(struct step_times *times, const struct queue_job *job, uint64_
 			.allreduce = true,
 		};
 
-		if (step_times_plan(times, &scaling, &err) < 0)
+		if (step_times_plan(times, &scaling, &err) < 0) {
 			log_debug("job %u: %s", job->id, err.text);
+			return;
+		}
+		/* A script's batch usually grows with its ranks, so it communicates less often. */
+		for (size_t n = 1; is_script && n <= network.ranks; n++) {
+			double compute_s = scaling.compute_s / (double)n;
+
+			times->planned[n] =
+				compute_s + (times->planned[n] - compute_s) * ranks / (double)n;
+		}
 	}
 }

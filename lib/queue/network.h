@@ -2,6 +2,7 @@
 #ifndef DSTRAIN_LIB_QUEUE_NETWORK_H
 #define DSTRAIN_LIB_QUEUE_NETWORK_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct queue_job;
@@ -9,6 +10,7 @@ struct step_times;
 
 /* Predicts the step times for other rank counts from the steps after `from`, which the job ran on
  * its current hosts. Does nothing if the job sent no data or no links are known. */
-void network_plan(struct step_times *times, const struct queue_job *job, uint64_t from);
+void network_plan(struct step_times *times, const struct queue_job *job, uint64_t from,
+		  bool is_script);
 
 #endif

@@ -24,7 +24,8 @@ struct knapsack {
 /* Changing a running job costs it a pause, which the published value leaves out. */
 static double value_of(const struct schedule_env *env, const struct schedule_job *job, size_t to)
 {
-	return stretch_saves(job, job->least, to) - (job->now && job->now != to ? env->pause_s : 0);
+	return stretch_saves(job, job->least, to) -
+	       (job->now && job->now != to ? env->pause_s + job->restart_s : 0);
 }
 
 static void knapsack_add(struct knapsack *sack, const struct schedule_env *env, size_t which)

@@ -1,13 +1,9 @@
 /* Hosts on loan, in lists by their free slots. */
 #include "lib/schedule/loans.h"
 
-#include <stdint.h>
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
-
-/* The value of `free` for a host that is not on loan. */
-#define HOME SIZE_MAX
 
 static void loans_unlink(struct loans *loans, size_t host)
 {
@@ -39,7 +35,7 @@ void loans_init(struct loans *loans, size_t most, size_t each)
 	loans->hosts = xcalloc(most, sizeof(*loans->hosts));
 	loans->lists = xcalloc(each + 1, sizeof(*loans->lists));
 	for (size_t i = 0; i < most; i++)
-		loans->hosts[i].free = HOME;
+		loans->hosts[i].free = LOANS_HOME;
 	for (size_t i = 0; i <= each; i++)
 		loans->lists[i] = most;
 }
@@ -104,7 +100,7 @@ void loans_grow(struct loans *loans)
 {
 	size_t host = 0;
 
-	while (loans->hosts[host].free != HOME)
+	while (loans->hosts[host].free != LOANS_HOME)
 		host++;
 	loans_link(loans, host, loans->each);
 	loans->free += loans->each;
@@ -114,7 +110,7 @@ void loans_grow(struct loans *loans)
 void loans_shrink(struct loans *loans, size_t host)
 {
 	loans_unlink(loans, host);
-	loans->hosts[host].free = HOME;
+	loans->hosts[host].free = LOANS_HOME;
 	loans->free -= loans->each;
 	loans->count--;
 }
@@ -134,6 +130,15 @@ size_t loans_leave(struct loans *loans, struct loans_share *share, size_t host)
 	return 0;
 }
 
+void loans_charge(struct loans *loans, const struct loans_share *share, size_t spare,
+		  size_t own_hosts)
+{
+	for (size_t i = 0; i < share->count; i++)
+		if (share->parts[i].slots > spare)
+			loans->hosts[share->parts[i].host].cost +=
+				1 / (double)(own_hosts + share->count);
+}
+
 size_t loans_cheapest(const struct loans *loans)
 {
 	size_t best = loans->most;
@@ -141,7 +146,7 @@ size_t loans_cheapest(const struct loans *loans)
 	for (size_t i = 0; i < loans->most; i++) {
 		const struct loans_host *host = &loans->hosts[i], *least = &loans->hosts[best];
 
-		if (host->free == HOME)
+		if (host->free == LOANS_HOME)
 			continue;
 		if (best == loans->most || host->cost < least->cost ||
 		    (host->cost == least->cost && host->free > least->free))

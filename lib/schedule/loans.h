@@ -1,8 +1,11 @@
-/* Loaned hosts in a simulation: which jobs use their slots, and which host is returned first. */
+/* Loaned hosts: which jobs use their slots, and which host is returned first. */
 #ifndef DSTRAIN_LIB_SCHEDULE_LOANS_H
 #define DSTRAIN_LIB_SCHEDULE_LOANS_H
 
 #include <stddef.h>
+#include <stdint.h>
+
+#define LOANS_HOME SIZE_MAX /* the value of `free` for a host that is not on loan */
 
 /* A job's slots on loaned hosts. Zeroed is valid. */
 struct loans_share {
@@ -15,7 +18,7 @@ struct loans_share {
 struct loans {
 	struct loans_host {
 		size_t free, next, previous; /* in the list of hosts with as many free slots */
-		double cost;		     /* for the caller */
+		double cost;		     /* the caller resets it */
 	} * hosts;
 	size_t most, each;  /* maximum number of hosts, and slots per host */
 	size_t *lists;	    /* [each + 1] first host by free slots; `most`: none */
@@ -35,8 +38,11 @@ void loans_grow(struct loans *loans);
 void loans_shrink(struct loans *loans, size_t host);
 /* Frees a job's slots on a host, and returns their number. */
 size_t loans_leave(struct loans *loans, struct loans_share *share, size_t host);
-/* Returns the host with the lowest `cost`; ties go to the most free slots. At least one host must
- * be on loan. */
+/* Adds a job to the server preemption cost (Li et al., "Aryl", 2022) of each host whose return
+ * would stop it, as one over the number of its hosts. `spare`: its slots above its minimum. */
+void loans_charge(struct loans *loans, const struct loans_share *share, size_t spare,
+		  size_t own_hosts);
+/* Returns the host with the lowest `cost`, or `most` if none; ties go to the most free slots. */
 size_t loans_cheapest(const struct loans *loans);
 
 #endif

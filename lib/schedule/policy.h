@@ -30,10 +30,12 @@ struct schedule_job {
 	/* [most + 1] step time in seconds by number of slots; [0] is unused. NULL: unknown, so the
 	 * job gets `least`. */
 	const double *step_s;
-	double top;  /* priority: larger goes first under every policy; usually 0 */
-	bool held;   /* paused by the user: gets no slots */
-	bool roams;  /* may use hosts on loan */
-	size_t lent; /* current slots on loaned hosts */
+	double top;   /* priority: larger goes first under every policy; usually 0 */
+	bool held;    /* paused by the user: gets no slots */
+	bool roams;   /* may use hosts on loan */
+	bool crowded; /* does not fit now, because the free slots are on hosts that it cannot use */
+	size_t lent;  /* current slots on loaned hosts */
+	double restart_s; /* time that it loses in a change, in addition to the usual pause */
 };
 
 struct schedule_policy;

@@ -50,6 +50,8 @@ static void explain_waiting(struct buf *out, const size_t *slots, const struct s
 	buf_addf(out, "needs %zu slot%s, ", job->least, job->least == 1 ? "" : "s");
 	if (job->least > env->slots + env->lent)
 		buf_addf(out, "but the hosts have only %zu", env->slots + env->lent);
+	else if (spare >= job->least)
+		buf_addf(out, "but its hosts are busy or reserved for an earlier job");
 	else if (spare)
 		buf_addf(out, "but only %zu %s free", spare, spare == 1 ? "is" : "are");
 	else

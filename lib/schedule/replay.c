@@ -219,8 +219,6 @@ static void start_run(struct state *state, struct run *run, size_t slots)
 	tell(state, run);
 }
 
-/* Server preemption cost (Li et al., "Aryl", 2022): the jobs that a host's return would stop, each
- * as one over the number of its hosts. */
 static void set_costs(struct state *state)
 {
 	for (size_t i = 0; i < state->loans.most; i++)
@@ -229,10 +227,8 @@ static void set_costs(struct state *state)
 		const struct run *run = state->running[i].run;
 		size_t each = state->loans.each, own = (own_slots(run) + each - 1) / each;
 
-		for (size_t p = 0; p < run->share.count; p++)
-			if (run->base.job.now - run->share.parts[p].slots < run->base.job.least)
-				state->loans.hosts[run->share.parts[p].host].cost +=
-					1 / (double)(own + run->share.count);
+		loans_charge(&state->loans, &run->share, run->base.job.now - run->base.job.least,
+			     own);
 	}
 }
 

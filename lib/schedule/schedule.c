@@ -12,6 +12,7 @@ struct line {
 	struct order_place *places;
 	size_t count;
 	size_t needs; /* slots together */
+	bool crowded; /* any of them */
 	bool passes;  /* where one does not fit, the next may */
 	bool stays;   /* they cannot move to hosts on loan later, and use our own first */
 };
@@ -21,7 +22,7 @@ static bool is_blocked(const struct schedule_env *env, const struct line *line,
 {
 	const struct schedule_room whole = { env->slots, env->slots + env->lent };
 
-	if (place->job->least > room_for(&whole, place->job))
+	if (!place->job->crowded && place->job->least > room_for(&whole, place->job))
 		return false; /* it never fits */
 	return !line->passes || (place->turn && !order_policy(env)->pauses);
 }
@@ -31,12 +32,12 @@ static void give_least(size_t *slots, const struct schedule_env *env, struct lin
 		       struct schedule_room *room, size_t turns)
 {
 	/* Their order does not matter if all fit. */
-	if (line->needs > (room->own < room->all ? room->own : room->all))
+	if (line->crowded || line->needs > (room->own < room->all ? room->own : room->all))
 		order_sort(line->places, line->count, env, turns);
 	for (size_t i = 0; i < line->count && room->all; i++) {
 		const struct schedule_job *job = line->places[i].job;
 
-		if (job->least <= room_for(room, job)) {
+		if (!job->crowded && job->least <= room_for(room, job)) {
 			slots[job - env->jobs] = job->least;
 			room_take(room, job, job->least);
 			if (job->roams && line->stays && job->least <= room->own)
@@ -51,6 +52,7 @@ static void join(struct line *line, const struct schedule_job *job)
 {
 	line->places[line->count++] = (struct order_place){ .job = job };
 	line->needs += job->least;
+	line->crowded |= job->crowded;
 }
 
 /* Accounts for our own slots that running jobs hold although they could roam. Returns the slots of

@@ -63,7 +63,7 @@ static bool grow_best(struct growth *best, const struct schedule_env *env, size_
 {
 	const struct schedule_job *job = &env->jobs[best->job];
 	size_t most = limit_of(env, job, slots);
-	double pauses_s = 2 * env->pause_s;
+	double pauses_s = 2 * (env->pause_s + job->restart_s);
 
 	best->value_s = 0;
 	if (most > slots + room_for(room, job))

@@ -71,6 +71,59 @@ add_once() { # NAME
 	has_checkpoint runs/small-2
 }
 
+@test "the policy outlives the server, and aryl starts the shortest job first" {
+	assert_equal "$(queue policy)" least
+	queue policy aryl
+	run -2 queue policy aril
+	assert_output --regexp "unknown policy 'aril'.*aryl"
+	run -2 queue policy fifo aryl
+	run -2 queue policy --duration 1h
+	add_gate
+	wait_for 20 are running
+	for hours in 3 1 2; do
+		queue add --quiet --duration "${hours}h" -- sh -c "echo $hours >>order"
+	done
+	touch go
+	wait_for 60 are "done done done done"
+	assert_equal "$(xargs <order)" "1 2 3"
+	wait_for 10 nothing_runs
+	assert_equal "$(queue policy --json | json 'it["policy"]')" aryl
+	echo nonsense >state/dstrain/queue/policy
+	run -1 queue policy
+	assert_output --partial "names no policy"
+	assert_equal "$(queue policy fifo)" fifo
+}
+
+is_measured() { # RANKS
+	job_field 2 step_times 2>/dev/null | grep -q "'ranks': $1, [^}]*measured"
+}
+
+@test "an elastic script takes a freed slot, and is timed by its samples" {
+	python3 -c 'import importlib.util as u; exit(not u.find_spec("torch"))' || skip "no PyTorch"
+	cat >train.py <<-EOF
+		import time, torch
+		torch.distributed.init_process_group("gloo")
+		model = torch.nn.parallel.DistributedDataParallel(torch.nn.Linear(2, 1))
+		optimizer = torch.optim.SGD(model.parameters(), 0.01)
+		while True:
+		    model(torch.rand(6, 2)).square().mean().backward()
+		    optimizer.step()
+		    optimizer.zero_grad()
+		    time.sleep(0.5)
+	EOF
+	add_gate
+	wait_for 20 are running
+	queue add --quiet --hosts local:2 --ranks 1..2 --duration 10h --run-dir out -- python3 train.py
+	wait_for 120 is_measured 1
+	touch go
+	wait_for 120 is_measured 2
+	assert_equal "$(./dstrain status out --json | json 'int(it["rank_batch"])')" 6
+	assert_equal "$(job_field 2 ranks)" 2
+	job_field 2 step_times
+	queue rm 2
+	wait_for 60 are 'done'
+}
+
 @test "the runs of a sweep share the hosts, and are complete the next time" {
 	DSTRAIN_SLOTS=$PWD/slots run ./dstrain sweep recipe.yaml --parallel --set train.optimizer.lr=0.1,0.01 3>&-
 	assert_success

@@ -11,6 +11,7 @@ import torch
 from torch import Tensor
 from torch.optim import Optimizer
 
+from .._connection import inform
 from .._group.usage import usage
 from .._messages import DdpUpdated
 from .._patch import untraced
@@ -22,6 +23,7 @@ class Meter:
     def __init__(self) -> None:
         self.start = time.monotonic()  # of the step
         self.lr = math.nan
+        self.samples = 0  # in all training passes
         self.all_waited_s = 0.0
         self._reported_s = 0.0  # usage.waited_s at the start of the step
         self._marked_s = 0.0  # and when the backward pass began to wait
@@ -86,6 +88,11 @@ class Meter:
         value, copied = late
         copied.synchronize()
         return float(value)
+
+    def report_batch(self, steps: int) -> None:
+        """Sends the mean after 2, 4, 8... steps. A queue compares numbers of ranks with it."""
+        if steps > 1 and not steps & (steps - 1):
+            inform(batch=self.samples / steps or 1)
 
     def take(self) -> DdpUpdated:
         now = time.monotonic()

@@ -41,7 +41,7 @@ from .meter import Meter
 from .recovery import Recovery
 from .replica import JOINS, DdpReplica, Replica, Tensors
 from .rows import Peers
-from .samples import Duplicates
+from .samples import Duplicates, rows_of
 from .shares import Shares, explain
 from .slices import Slices
 from .status import Mode, Status
@@ -205,6 +205,7 @@ class Training:
         steps.forwarded = usage.in_pass = replica.module.training
         if self.link and steps.forwarded and not steps.backwards:
             self.duplicates.add(arguments, replica)
+            self.meter.samples += rows_of(arguments)
             if self.recovery:
                 self.loaders.begin_pass(arguments)
         if self.view and steps.forwarded:
@@ -440,6 +441,7 @@ class Training:
         updated = self.meter.take()
         if not last:
             self._follow_batches()
+            self.meter.report_batch(self.steps.count + 1)
         if self.view:
             self.view.begin_step()  # if the script has skipped the update
             self._verify_averages(self.view)

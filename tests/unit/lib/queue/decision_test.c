@@ -2,6 +2,7 @@
  * less than it can use. */
 #include "tests/support/unit.h"
 
+#include <math.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +13,8 @@
 #include "lib/queue/gpus.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/machines.h"
+#include "lib/queue/reclaim_cost.h"
+#include "lib/schedule/policy.h"
 
 enum { CASES = 3000, MACHINES = 4, JOBS = 6 };
 
@@ -103,16 +106,172 @@ static void no_slot_is_given_twice(void **state)
 
 		for (size_t m = 0; m < MACHINES; m++) {
 			free[m] = 4;
-			drawn.machines[m] = (struct machine){
-				.name = names[m], .label = names[m], .slots = 4, .asked = 1
-			};
+			drawn.machines[m] = (struct machine){ .name = names[m],
+							      .label = names[m],
+							      .slots = 4,
+							      .asked = 1,
+							      .loaned = m && below(&drawn, 2) };
 		}
 		for (size_t k = 0; k < JOBS; k++)
 			draw_job(&drawn, k, free);
+		decision.policy = (const void *)schedule_policies.entries[below(&drawn, 7)];
 		decide(&decision);
 		check(&drawn, &decision);
 		decision_release(&decision);
 	}
+}
+
+/* The machines a and b are ours, and c and d are on loan. Each has two slots. */
+struct example {
+	const char *has; /* a digit for each machine, or '-' if the job cannot use it; NULL: end */
+	size_t least, most;
+	const char *gets;
+	double duration_s, restart_s, step_s[2]; /* step_s: measured on one and two ranks */
+	bool fixed;
+};
+
+#define JOB(now, min, max, then) .has = now, .least = min, .most = max, .gets = then
+#define EXAMPLES(...)		 ((const struct example[]){ __VA_ARGS__, { 0 } })
+
+static struct job_queue queue_of(struct drawn *drawn, const struct example *examples)
+{
+	size_t i = 0;
+
+	for (; examples[i].has; i++) {
+		const struct example *example = &examples[i];
+		struct queue_job *job = &drawn->jobs[i];
+
+		*job = (struct queue_job){ .name = "",
+					   .hosts = drawn->hosts[i],
+					   .least = example->least,
+					   .most = example->most,
+					   .submitted = (double)i };
+		for (size_t m = 0; m < MACHINES; m++)
+			if (example->has[m] != '-')
+				job->hosts[job->host_count++] = (struct queue_host){
+					.name = names[m],
+					.machine = names[m],
+					.slots = 2,
+					.has = (size_t)(example->has[m] - '0')
+				};
+		drawn->wanted[i] = (struct decision_job){ .fixed = example->fixed,
+							  .steps_left = NAN,
+							  .duration_s = example->duration_s,
+							  .restart_s = example->restart_s };
+		for (size_t k = 0; k < 2 && example->step_s[k] > 0; k++)
+			step_times_note(&drawn->wanted[i].times, k + 1, example->step_s[k]);
+	}
+	return (struct job_queue){ .jobs = drawn->jobs, .count = i };
+}
+
+static void assert_decides(const char *policy, const struct example *examples)
+{
+	struct drawn drawn = { 0 };
+	struct machines machines = { .entries = drawn.machines, .count = MACHINES };
+	struct job_queue queue = queue_of(&drawn, examples);
+	struct queue_decision decision = { .queue = &queue,
+					   .machines = &machines,
+					   .jobs = drawn.wanted,
+					   .count = queue.count,
+					   .pause_s = 2,
+					   .usual_s = 600 };
+
+	decision.policy = (const void *)registry_find(&schedule_policies, policy);
+	for (size_t m = 0; m < MACHINES; m++)
+		drawn.machines[m] = (struct machine){
+			.name = names[m], .slots = 2, .asked = 1, .loaned = m >= 2
+		};
+	decide(&decision);
+	for (size_t i = 0; i < queue.count; i++) {
+		char gets[] = "----";
+
+		for (size_t k = 0; k < queue.jobs[i].host_count; k++)
+			gets[drawn.hosts[i][k].name[0] - 'a'] =
+				(char)('0' + drawn.wanted[i].slots[k]);
+		assert_string_equal(gets, examples[i].gets);
+		step_times_release(&drawn.wanted[i].times);
+	}
+	decision_release(&decision);
+}
+
+static void a_minimum_prefers_own_hosts_and_growth_prefers_loans(void **state)
+{
+	(void)state;
+	assert_decides("least", EXAMPLES({ JOB("0000", 2, 4, "2020") }));
+	assert_decides("aryl",
+		       EXAMPLES({ JOB("0000", 2, 4, "2020") }, { JOB("0000", 2, 4, "0202") }));
+	assert_decides("aryl",
+		       EXAMPLES({ JOB("2222", 2, 8, "2022") }, { JOB("0000", 2, 2, "0200") }));
+	assert_decides("fifo",
+		       EXAMPLES({ JOB("0000", 4, 8, "2200") }, { JOB("0000", 1, 1, "0000") }));
+}
+
+static void others_make_way_for_a_job_that_refuses_loans(void **state)
+{
+	(void)state;
+	assert_decides("aryl",
+		       EXAMPLES({ JOB("2200", 2, 4, "0200") }, { JOB("00--", 2, 2, "20--") }));
+	assert_decides("aryl",
+		       EXAMPLES({ JOB("2200", 4, 4, "2200") }, { JOB("00--", 2, 2, "00--") }));
+	assert_decides("least",
+		       EXAMPLES({ JOB("2200", 4, 4, "0220") }, { JOB("00--", 2, 2, "20--") }));
+}
+
+static void fifo_blocks_where_aryl_backfills(void **state)
+{
+	(void)state;
+	assert_decides("fifo",
+		       EXAMPLES({ JOB("20--", 2, 2, "20--"), .fixed = true },
+				{ JOB("00--", 4, 4, "00--") }, { JOB("00--", 1, 1, "00--") }));
+	assert_decides("aryl",
+		       EXAMPLES({ JOB("20--", 2, 2, "20--"), .fixed = true },
+				{ JOB("00--", 4, 4, "00--") }, { JOB("00--", 1, 1, "01--") }));
+	assert_decides("aryl",
+		       EXAMPLES({ JOB("20--", 2, 2, "20--") }, { JOB("0---", 2, 2, "0---") },
+				{ JOB("00--", 2, 2, "02--") }));
+}
+
+static void aryl_starts_short_jobs_and_grows_long_jobs(void **state)
+{
+	(void)state;
+	assert_decides("aryl", EXAMPLES({ JOB("0---", 2, 2, "0---") },
+					{ JOB("0---", 2, 2, "2---"), .duration_s = 60 }));
+	assert_decides("aryl", EXAMPLES({ JOB("10--", 1, 4, "10--") },
+					{ JOB("01--", 1, 4, "12--"), .duration_s = 1e5 }));
+}
+
+static void a_script_without_a_total_follows_its_speed(void **state)
+{
+	(void)state;
+	assert_decides("least", EXAMPLES({ JOB("1---", 1, 2, "2---"), .step_s = { 0.24, 0.14 } }));
+	assert_decides("least", EXAMPLES({ JOB("2---", 1, 2, "1---"), .step_s = { 0.24, 0.5 } }));
+	assert_decides("aryl", EXAMPLES({ JOB("1---", 1, 2, "1---"), .step_s = { 0.24, 0.14 },
+					  .restart_s = 400 }));
+}
+
+/* Here b is on loan too. */
+static void assert_reclaims(const char *order, double cost_of_b, const struct example *examples)
+{
+	struct drawn drawn = { 0 };
+	struct job_queue queue = queue_of(&drawn, examples);
+
+	for (size_t wanted = 0; wanted <= MACHINES; wanted++) {
+		struct reclaim_host hosts[] = { { .machine = "b" },
+						{ .machine = "c" },
+						{ .machine = "d" } };
+
+		reclaim_choose(&queue, hosts, ARRAY_SIZE(hosts), wanted);
+		assert_true(hosts[0].cost == cost_of_b);
+		for (size_t i = 0; i < ARRAY_SIZE(hosts); i++)
+			assert_int_equal(hosts[order[i] - 'b'].chosen, i < wanted);
+	}
+}
+
+static void reclaiming_shrinks_first_and_then_preempts_few_jobs(void **state)
+{
+	(void)state;
+	assert_reclaims("dcb", 1, EXAMPLES({ JOB("0100", 1, 1, "") }, { JOB("2020", 2, 4, "") }));
+	assert_reclaims("bdc", 0.5, EXAMPLES({ JOB("0101", 2, 2, "") }, { JOB("1010", 2, 2, "") }));
 }
 
 static void assert_gpus(const struct job_queue *queue, const struct machine *machine, size_t job,
@@ -149,6 +308,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_slot_is_given_twice),
+		cmocka_unit_test(a_minimum_prefers_own_hosts_and_growth_prefers_loans),
+		cmocka_unit_test(others_make_way_for_a_job_that_refuses_loans),
+		cmocka_unit_test(fifo_blocks_where_aryl_backfills),
+		cmocka_unit_test(aryl_starts_short_jobs_and_grows_long_jobs),
+		cmocka_unit_test(a_script_without_a_total_follows_its_speed),
+		cmocka_unit_test(reclaiming_shrinks_first_and_then_preempts_few_jobs),
 		cmocka_unit_test(jobs_on_one_machine_use_different_gpus),
 	};
 
