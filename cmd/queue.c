@@ -2,11 +2,14 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/queue/add.h"
+#include "cmd/queue/lending.h"
 #include "cmd/queue/list.h"
 #include "cmd/queue/serve.h"
 #include "lib/base/error.h"
@@ -22,9 +25,10 @@
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 
-static const char *const words[] = {
-	"add", "rm", "pause", "resume", "top", "policy", "serve", NULL
-};
+#define RECLAIM_S 300.0
+
+static const char *const words[] = { "add",    "rm",   "pause",	  "resume", "top",
+				     "policy", "lend", "reclaim", "serve",  NULL };
 
 /* Words that change jobs, with their events in the journal. */
 static const struct change {
@@ -109,7 +113,7 @@ static int change_jobs(struct job_queue *queue, const struct change *change,
 	struct error err;
 	size_t done = 0;
 
-	if (journal_lock(&queue->journal, &err) < 0 || job_queue_read(queue, &err) < 0)
+	if (job_queue_lock(queue, &err) < 0)
 		status = EXIT_FAILED;
 	else if (select_jobs(&ids, queue, change, flags, &err) < 0)
 		status = EXIT_USAGE;
@@ -184,7 +188,7 @@ static bool has_flags_of_add(const struct queue_flags *flags)
 	       flags->train.job.adapts || flags->train.job.emulate || flags->train.job.links ||
 	       flags->train.notify || flags->train.patience_s > 0 || flags->train.orphans_s > 0 ||
 	       flags->train.alert || flags->train.alert_s > 0 || flags->after || flags->retries ||
-	       flags->duration_s > 0 || flags->trains;
+	       flags->duration_s > 0 || flags->trains || flags->no_loans;
 }
 
 static int refuse_word(const char *word, struct error *err)
@@ -214,6 +218,15 @@ static int check_words(const struct queue_flags *flags, struct error *err)
 				      "`dstrain queue add`");
 	if (flags->train.allow_changes && strcmp(word, "resume") != 0)
 		return error_set(err, "--allow-changes is only valid with `dstrain queue resume`");
+	if (flags->timeout_s > 0 && strcmp(word, "reclaim") != 0)
+		return error_set(err, "--timeout is only valid with `dstrain queue reclaim`");
+	if (strcmp(word, "lend") == 0 && flags->train.common.operand_count != 2)
+		return error_set(
+			err,
+			"'dstrain queue lend' needs one hosts file, or a list such as a:4,b:4");
+	if (strcmp(word, "reclaim") == 0 && flags->train.common.operand_count == 1)
+		return error_set(err,
+				 "'dstrain queue reclaim' needs a number of hosts, or their names");
 	if (!*word || (strcmp(word, "job") == 0 && flags->train.common.operand_count == 3))
 		return 0;
 	while (words[i] && strcmp(words[i], word) != 0)
@@ -252,6 +265,11 @@ static int run_word(struct job_queue *queue, const char *word, const struct queu
 		return run_job_process(flags);
 	if (job_queue_read(queue, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
+	if (strcmp(word, "lend") == 0)
+		return queue_lend(queue, &flags->train.common);
+	if (strcmp(word, "reclaim") == 0)
+		return queue_reclaim(queue, &flags->train.common,
+				     flags->timeout_s > 0 ? flags->timeout_s : RECLAIM_S);
 	return strcmp(word, "serve") == 0 ? queue_serve(queue)
 					  : queue_list(queue, &flags->train.common);
 }
@@ -260,18 +278,22 @@ static int queue_main(const struct flags *common)
 {
 	const struct queue_flags *flags = FLAGS_AS(common, struct queue_flags);
 	const char *word = flags->train.common.operand_count ? flags->train.common.operands[0] : "";
-	struct job_queue queue;
+	SCOPED(job_queue_release) struct job_queue queue = { 0 };
 	struct error err;
+	struct stat dir;
 	int status;
 
 	if (check_words(flags, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (job_queue_open(&queue, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
+	if ((strcmp(word, "lend") == 0 || strcmp(word, "reclaim") == 0) &&
+	    stat(queue.journal.dir, &dir) == 0 && dir.st_uid != geteuid())
+		return output_misuse("only the owner of the queue in '%s' may %s hosts",
+				     queue.journal.dir, word);
 	status = run_word(&queue, word, flags);
 	if (strcmp(word, "serve") != 0 && !stop_signal()) /* not during a shutdown */
 		queue_serve_start(&queue);
-	job_queue_release(&queue);
 	return status;
 }
 
@@ -307,6 +329,10 @@ static const struct flag queue_flag_table[] = {
 	{ { "retries", OPT_COUNT, TO(retries), "0", "restart a failed job up to this many times",
 	    .min = 0, .max = 1e6 },
 	  "COUNT" },
+	{ { "no-loans", OPT_BOOL, TO(no_loans), "no", "never run the job on loaned hosts" } },
+	{ { "timeout", OPT_SECONDS, TO(timeout_s), "0s",
+	    "time that reclaim waits for the hosts (default: 5m)" },
+	  "TIME" },
 	{ FLAG_JSON },
 	{ { 0 } },
 };
@@ -333,6 +359,8 @@ static const struct help_item queue_subcommands[] = {
 	{ "resume JOBS", "queue paused or failed jobs again" },
 	{ "top JOBS", "move jobs to the front of the queue" },
 	{ "policy [NAME]", "show or set the scheduling policy, such as aryl" },
+	{ "lend HOSTS", "let jobs use these hosts until they are reclaimed" },
+	{ "reclaim N|HOSTS", "vacate N loaned hosts in all, or these; print their names" },
 	{ "serve", "run the queue server; normally started automatically" },
 	{ 0 },
 };

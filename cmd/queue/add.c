@@ -47,12 +47,12 @@ struct adding {
 	const char *name; /* NULL: the recipe's; otherwise the run directory may exist */
 	struct json *facts;
 	struct members range;	    /* of ranks */
+	size_t limit;		    /* its maximum as given, which may exceed the slots */
 	struct opt_texts variables; /* of the run, as "NAME=value" */
 	struct queue_file files[FILES];
 };
 
-/* Returns the GPUs from which the queue may assign some to the job on a host; NULL: all. */
-static const char *allowed_gpus(const struct host *host, const struct opt_texts *variables)
+const char *queue_allowed_gpus(const struct host *host, const struct opt_texts *variables)
 {
 	static const char variable[] = "CUDA_VISIBLE_DEVICES=";
 	size_t in_run = variable_find(variables->values, variables->count, variable);
@@ -73,11 +73,9 @@ static void add_hosts(struct adding *adding, const struct hosts *hosts)
 
 	for (size_t i = 0; i < hosts->count; i++) {
 		const struct host *host = &hosts->entries[i];
-		const char *gpus = allowed_gpus(host, &adding->variables);
+		const char *gpus = queue_allowed_gpus(host, &adding->variables);
 		struct json *json = json_add_object(list, NULL);
-		SCOPED_FREE char *machine = host->local
-						    ? xstrdup("local")
-						    : xasprintf("%s:%u", host->address, host->port);
+		SCOPED_FREE char *machine = queue_machine_name(host);
 
 		json_add_text(json, "name", host->name);
 		json_add_text(json, "machine", machine);
@@ -138,6 +136,22 @@ static int add_run_dir(struct adding *adding, struct job_queue *queue, struct er
 	return 0;
 }
 
+/* A job would return to its own hosts after a reclaim. */
+static int check_loans(const struct json *hosts, struct job_queue *queue, struct error *err)
+{
+	for (size_t i = 0; i < json_size(hosts); i++) {
+		const char *machine = json_get_text(json_at(hosts, i), "machine");
+
+		if (strcmp(machine, "local") != 0 && job_queue_read(queue, err) >= 0 &&
+		    queue_loan_of(queue, machine))
+			return error_set(err,
+					 "host '%s' is on loan, and the queue assigns it to jobs "
+					 "itself; remove it from --hosts",
+					 json_get_text(json_at(hosts, i), "name"));
+	}
+	return 0;
+}
+
 /* Adds --after, --retries and --duration. */
 static int add_chain(struct adding *adding, struct job_queue *queue, struct error *err)
 {
@@ -187,6 +201,7 @@ static int read_hosts(struct adding *adding, struct hosts *hosts, const char *fa
 		return error_set(err,
 				 "--ranks requires at least %zu ranks, but the hosts have only %zu",
 				 adding->range.least, slots);
+	adding->limit = adding->range.most;
 	if (adding->range.most > slots)
 		adding->range.most = slots;
 	add_hosts(adding, hosts);
@@ -210,7 +225,12 @@ static void add_run(struct adding *adding, const struct train *train)
 	bool elastic = !emulated &&
 		       (adding->flags->train.job.ranks ||
 			(hosts_remote(&train->hosts) && job_kind(&load->job)->has_checkpoints));
+	/* A file of links lacks the loaned hosts, and a sweep compares runs on the given hosts. */
+	bool borrows = !adding->flags->no_loans && !emulated && !job_data_on_hosts(&load->job) &&
+		       !network_is_file(load->job.plan.links) && !adding->name;
 
+	if (borrows)
+		json_add_count(adding->facts, "most_with_loans", adding->limit);
 	json_add_text(adding->facts, "name", adding->name ? adding->name : load->job.params.name);
 	json_add_text(adding->facts, "recipe",
 		      load->path ? adding->flags->train.common.operands[1] : load->command);
@@ -220,9 +240,10 @@ static void add_run(struct adding *adding, const struct train *train)
 		json_add_count(adding->facts, "steps",
 			       load->job.params.steps ? load->job.params.steps : load->steps);
 	if (elastic)
-		json_add_text(
-			adding->facts, "ranks",
-			units_format("%zu..%zu", adding->range.least, adding->range.most).text);
+		json_add_text(adding->facts, "ranks",
+			      units_format("%zu..%zu", adding->range.least,
+					   borrows ? adding->limit : adding->range.most)
+				      .text);
 	if (network_is_file(load->job.plan.links))
 		json_add_text(adding->facts, "links", links);
 	add_time(adding->facts, "patience", adding->flags->train.patience_s);
@@ -410,7 +431,8 @@ int queue_add_run(struct job_queue *queue, const struct queue_flags *flags, cons
 		status = command ? take_command(&adding) : take_recipe(&adding);
 	if (status == EXIT_DONE) {
 		add_place(&adding);
-		if (!command && add_run_dir(&adding, queue, &err) < 0)
+		if (check_loans(json_get(adding.facts, "hosts"), queue, &err) < 0 ||
+		    (!command && add_run_dir(&adding, queue, &err) < 0))
 			status = output_failure(EXIT_USAGE, &err);
 		else if (server_retire(queue, flags->after || flags->retries, &err) < 0 ||
 			 job_queue_add(queue, adding.facts, adding.files, FILES, id, &err) < 0)

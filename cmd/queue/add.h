@@ -4,6 +4,7 @@
 
 #include "cmd/cli/train_flags.h"
 
+struct host;
 struct job_queue;
 
 struct queue_flags {
@@ -12,6 +13,8 @@ struct queue_flags {
 	size_t retries;
 	double duration_s;
 	bool trains; /* --train */
+	bool no_loans;
+	double timeout_s;
 };
 
 /* Validates the job as `dstrain run` does, adds it, and prints its ID. Returns an exit status. */
@@ -20,5 +23,7 @@ int queue_add_job(struct job_queue *queue, const struct queue_flags *flags);
  * resume from. */
 int queue_add_run(struct job_queue *queue, const struct queue_flags *flags, const char *name,
 		  unsigned *id);
+/* Returns the GPUs from which the queue may assign some to a job on a host; NULL: all. */
+const char *queue_allowed_gpus(const struct host *host, const struct opt_texts *variables);
 
 #endif

@@ -18,6 +18,7 @@
 #include "lib/base/units.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/live.h"
+#include "lib/queue/reclaim_cost.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 
@@ -243,6 +244,76 @@ static struct json *job_json(const struct job_queue *queue, const struct queue_j
 	return json;
 }
 
+static void add_loan(struct json *json, const struct job_queue *queue,
+		     const struct reclaim_host *priced)
+{
+	const struct queue_loan *loan = queue_loan_of(queue, priced->machine);
+	struct json *jobs = json_array_new();
+	SCOPED_BUF struct buf effect = { 0 };
+	size_t used = 0;
+
+	for (size_t i = 0; i < queue->count; i++) {
+		const struct queue_job *job = &queue->jobs[i];
+		const struct queue_host *host = queue_job_host(job, loan->machine);
+
+		if (!host || !host->has)
+			continue;
+		buf_addf(&effect, "%s%s job %u", used ? ", " : "",
+			 queue_job_slots(job) - host->has < job->least ? "pauses" : "shrinks",
+			 job->id);
+		json_add_count(jobs, NULL, job->id);
+		used += host->has;
+	}
+	json_add_text(json, "host", loan->name);
+	json_add_text(json, "state", loan->state == LOAN_LENT ? "lent" : "reclaiming");
+	json_add_count(json, "slots", loan->slots);
+	json_add_count(json, "used", used);
+	json_add(json, "jobs", jobs);
+	json_add_real(json, "cost", priced->cost);
+	json_add_text(json, "effect", used ? buf_text(&effect) : "affects no job");
+}
+
+static struct json *loans_json(const struct job_queue *queue)
+{
+	SCOPED_FREE struct reclaim_host *hosts = NULL;
+	struct json *list = json_array_new();
+	size_t count = 0;
+
+	for (size_t i = 0; i < queue->loan_count; i++)
+		if (queue->loans[i].state != LOAN_RETURNED)
+			ARRAY_APPEND(hosts, count,
+				     (struct reclaim_host){ queue->loans[i].machine,
+							    .chosen = queue->loans[i].state ==
+								      LOAN_RECLAIMING });
+	reclaim_choose(queue, hosts, count, 0);
+	for (size_t i = 0; i < count; i++)
+		add_loan(json_add_object(list, NULL), queue, &hosts[i]);
+	return list;
+}
+
+static void print_loans(const struct job_queue *queue)
+{
+	SCOPED_JSON struct json *loans = loans_json(queue);
+	struct table table = { .align = "llrrl" };
+
+	if (!json_size(loans))
+		return;
+	table_head(&table,
+		   (const char *const[]){ "on loan", "state", "slots", "cost", "a reclaim", NULL });
+	for (size_t i = 0; i < json_size(loans); i++) {
+		const struct json *loan = json_at(loans, i);
+
+		table_add_pair(&table, json_get_text(loan, "host"), "%s",
+			       json_get_text(loan, "state"));
+		table_add(&table, "%llu of %llu", json_get_count(loan, "used", 0),
+			  json_get_count(loan, "slots", 0));
+		table_add(&table, "%.2f", json_get_real(loan, "cost", 0));
+		table_add(&table, "%s", json_get_text(loan, "effect"));
+	}
+	putchar('\n');
+	output_table(&table);
+}
+
 static void print_json(const struct job_queue *queue, const struct json *views)
 {
 	struct json *json = json_object_new(), *jobs = json_add_array(json, "jobs");
@@ -251,6 +322,7 @@ static void print_json(const struct job_queue *queue, const struct json *views)
 		if (is_listed(&queue->jobs[i]))
 			json_add(jobs, NULL,
 				 job_json(queue, &queue->jobs[i], view_of(views, &queue->jobs[i])));
+	json_add(json, "loans", loans_json(queue));
 	output_json(json);
 	json_free(json);
 }
@@ -268,5 +340,7 @@ int queue_list(const struct job_queue *queue, const struct flags *flags)
 		print_table(queue, views);
 	else
 		log_info("the queue is empty; add a job with `dstrain queue add RECIPE`");
+	if (!flags->json)
+		print_loans(queue);
 	return EXIT_DONE;
 }

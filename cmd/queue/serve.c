@@ -169,11 +169,38 @@ static bool runs_on_unknown(const struct server *server, const struct queue_job 
 	return false;
 }
 
+static bool is_reclaimed(const struct server *server, const struct queue_host *host)
+{
+	return host->has && machines_find(&server->machines, host->machine)->reclaimed;
+}
+
+/* Takes the reclaimed hosts from a job that the decision has left alone, so that the lender never
+ * waits for other jobs. The job pauses if too few slots remain. */
+static void vacate(const struct server *server, struct queue_decision *decision, size_t i)
+{
+	const struct queue_job *job = &server->queue->jobs[i];
+	struct decision_job *out = &decision->jobs[i];
+
+	for (size_t k = 0; !job->stops && k < job->host_count; k++) {
+		if (!is_reclaimed(server, &job->hosts[k]))
+			continue;
+		out->slots[k] = 0;
+		out->fixed = false;
+		free(out->why);
+		out->why = xasprintf("%s is being reclaimed", job->hosts[k].name);
+		if (decision_slots(decision, i) < job->least)
+			memset(out->slots, 0, job->host_count * sizeof(*out->slots));
+	}
+}
+
 /* True if the job keeps its slots for now, or gets none. */
 static bool is_fixed(struct server *server, const struct queue_job *job, double now)
 {
 	const struct live *live = lives_get(&server->lives, job->id);
 
+	for (size_t i = 0; i < job->host_count; i++)
+		if (is_reclaimed(server, &job->hosts[i]))
+			return true;
 	if (!queue_job_slots(job))
 		return !queue_job_is_ready(job, now) || is_asking(server, job) ||
 		       leftovers_may_run(&server->machines, job, NULL);
@@ -231,6 +258,8 @@ static struct queue_decision decide_all(struct server *server)
 	}
 	decision.usual_s = usual_s(&decision);
 	decide(&decision);
+	for (size_t i = 0; i < queue->count; i++)
+		vacate(server, &decision, i);
 	return decision;
 }
 
@@ -351,8 +380,7 @@ static bool leave(struct server *server)
 		if (server->machines.entries[i].sent.slots ||
 		    server->machines.entries[i].sent.waits)
 			return false; /* the next turn withdraws the claim */
-	if (journal_lock(&server->queue->journal, &err) == 0 &&
-	    job_queue_read(server->queue, &err) >= 0 && !job_queue_is_busy(server->queue)) {
+	if (job_queue_lock(server->queue, &err) == 0 && !job_queue_is_busy(server->queue)) {
 		queue_prune(server->queue, clock_wall() - KEPT_S);
 		lock_release(TAKE(server->lock));
 		leaves = true;
@@ -372,6 +400,21 @@ static void remember(struct server *server)
 
 		if (units_count(&id, json_key_at(jobs, i), IGNORE_ERROR) == 0 && id <= UINT32_MAX)
 			live_take(lives_get(&server->lives, (unsigned)id), json_at(jobs, i));
+	}
+}
+
+/* An earlier server may have died after it recorded that a job leaves a loan, and not sent that. */
+static void resend_resizes(struct server *server)
+{
+	for (size_t i = 0; i < server->queue->count; i++) {
+		const struct queue_job *job = &server->queue->jobs[i];
+		bool left = false;
+
+		for (size_t k = 0; k < job->host_count; k++)
+			left |= job->hosts[k].loaned && job->hosts[k].used && !job->hosts[k].has;
+		if (left && job->state == QUEUE_RUNNING && !job->stops)
+			dispatch_resize(&(struct dispatch_env){ server->queue, &server->lives },
+					job);
 	}
 }
 
@@ -402,6 +445,7 @@ int queue_serve(struct job_queue *queue)
 	}
 	server.machines.own = ssh_login_here();
 	remember(&server);
+	resend_resizes(&server);
 	server.watch = watch_journal(queue);
 	while (!stop_signal() && !lock_is_lost(server.lock) && file_exists(queue->journal.dir) &&
 	       !leave(&server)) {

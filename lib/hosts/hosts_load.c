@@ -161,8 +161,8 @@ int hosts_load(struct hosts *out, const char *spec, struct problems *problems, s
 	return job ? load_spec(out, job, client, problems, err) : -1;
 }
 
-static int read_stored(struct hosts *hosts, const struct buf *text, const char *path,
-		       struct error *err)
+int hosts_read_stored(struct hosts *hosts, const struct buf *text, const char *path,
+		      struct error *err)
 {
 	struct problems problems = { 0 };
 	int status = hosts_read_text(hosts, text, path, &problems, err);
@@ -178,8 +178,9 @@ int hosts_load_stored(struct hosts *out, const char *path, struct error *err)
 	SCOPED_BUF struct buf text = { 0 };
 
 	*out = (struct hosts){ 0 };
-	return decode_file(&text, path, YAML_BYTES, err) < 0 ? -1
-							     : read_stored(out, &text, path, err);
+	return decode_file(&text, path, YAML_BYTES, err) < 0
+		       ? -1
+		       : hosts_read_stored(out, &text, path, err);
 }
 
 /* Moves the only host to *out, unless `status` is an error. Releases `one` and `resolver`. */
@@ -200,7 +201,7 @@ int host_resolve(struct host *out, const struct host *host, struct error *err)
 	struct host copy = *host;
 
 	hosts_print(&(struct hosts){ .entries = &copy, .count = 1 }, &text);
-	return take_only(out, &one, &resolver, read_stored(&one, &text, host->name, err));
+	return take_only(out, &one, &resolver, hosts_read_stored(&one, &text, host->name, err));
 }
 
 int host_target(struct host *out, const char *target, const char *config, struct error *err)

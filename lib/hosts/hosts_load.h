@@ -9,6 +9,8 @@
 struct error;
 struct problems;
 
+#define HOSTS_LOAN "DSTRAIN_LOAN" /* in a loaned host's `env`: marks all our processes there */
+
 /* Loads hosts from `spec`, a path or an inline list. Adds every error in a file to `problems`, with
  * file:line:column. Returns -1 and sets err if there are errors or the file is missing. */
 int hosts_load(struct hosts *out, const char *spec, struct problems *problems, struct error *err);
@@ -18,6 +20,9 @@ bool hosts_file_resembles(const struct buf *text);
 /* Loads a file of hosts_print without the SSH configuration, which ssh_connect_anew applies. Reads
  * no other file and runs no program. */
 int hosts_load_stored(struct hosts *out, const char *path, struct error *err);
+/* Likewise, but appends the hosts in `text`. Releases `hosts` on failure. */
+int hosts_read_stored(struct hosts *hosts, const struct buf *text, const char *path,
+		      struct error *err);
 /* Makes a copy of a host with the current SSH configuration. Thread-safe; may run `ssh -G`. */
 int host_resolve(struct host *out, const struct host *host, struct error *err);
 /* Parses "user@name:port" and applies the SSH configuration, as ssh does. `config` is as

@@ -294,6 +294,9 @@ int stores_begin(struct stores *stores, const struct supervise *s, const struct 
 	if (is_stored && !reads &&
 	    stores_finish(stores, BACKUP_KEEP, stop_signal() ? 0 : INFINITY, NULL, err) < 0)
 		return -1;
+	if (!is_stored && backup_needs_others(stores->backup, stores->sessions) &&
+	    stores_finish(stores, BACKUP_KEEP, stop_signal() ? 0 : INFINITY, NULL, err) < 0)
+		log_warn("%s", err->text); /* the workers still have newer weights */
 	s->collect->store = add_generation;
 	s->collect->store_arg = stores;
 	return backup_start(stores->backup, stores->sessions, err) < 0 ? -1 : reads;

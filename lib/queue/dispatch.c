@@ -40,6 +40,10 @@ static char *write_hosts(const struct job_queue *queue, const struct queue_job *
 
 	if (hosts_load_stored(&hosts, all, err) < 0)
 		return NULL;
+	for (size_t i = 0; i < job->host_count; i++)
+		if (job->hosts[i].loaned &&
+		    queue_loan_load(&hosts, queue_loan_of(queue, job->hosts[i].machine), err) < 0)
+			return NULL;
 	some.entries = xcalloc(job->host_count, sizeof(*some.entries));
 	for (size_t i = 0; i < hosts.count && i < job->host_count; i++) {
 		if (!job->hosts[i].has)
@@ -107,19 +111,18 @@ static struct json *new_event(const struct queue_decision *decision, size_t i, c
 	return event;
 }
 
-/* Writes the event and applies it to the queue. Returns NULL without writing if the job has changed
- * since the decision, for example because it has ended or was removed. */
+/* Writes the event and applies it to the queue. Returns NULL without writing if the job or the
+ * loans have changed since the decision, for example because the job has ended or was removed. */
 static struct queue_job *note(const struct dispatch_env *env, size_t i, struct json *event)
 {
 	struct job_queue *queue = env->queue;
 	const struct queue_job before = queue->jobs[i];
 	struct queue_job *job = NULL;
 	struct error err;
-	int status = journal_lock(&queue->journal, &err);
+	size_t loan_events = queue->loan_events;
+	int status = job_queue_lock(queue, &err);
 
-	if (status == 0)
-		status = job_queue_read(queue, &err);
-	if (status >= 0)
+	if (status == 0 && queue->loan_events == loan_events)
 		job = job_queue_find(queue, before.id);
 	if (job && (job->state != before.state || job->held != before.held))
 		job = NULL;
@@ -162,10 +165,8 @@ static void dispatch_start(const struct dispatch_env *env, const struct queue_de
 	}
 }
 
-static void dispatch_resize(const struct dispatch_env *env, const struct queue_decision *decision,
-			    size_t i)
+void dispatch_resize(const struct dispatch_env *env, const struct queue_job *job)
 {
-	struct queue_job *job = note(env, i, new_event(decision, i, "resize"));
 	struct error err = { .text = "" };
 	struct live *live;
 	SCOPED_FREE char *hosts = NULL;
@@ -294,8 +295,11 @@ static bool is_changed(const struct queue_job *job, const size_t *slots, bool *g
 
 void dispatch(const struct dispatch_env *env, const struct queue_decision *decision)
 {
+	size_t loan_events = env->queue->loan_events; /* a further event outdates the decision */
+
 	for (int growth = 0; growth < 2; growth++) /* free slots first */
-		for (size_t i = 0; i < decision->count; i++) {
+		for (size_t i = 0; i < decision->count && env->queue->loan_events == loan_events;
+		     i++) {
 			const struct queue_job *job = &env->queue->jobs[i];
 			const struct decision_job *wanted = &decision->jobs[i];
 			size_t slots = decision_slots(decision, i), has = queue_job_slots(job);
@@ -312,7 +316,8 @@ void dispatch(const struct dispatch_env *env, const struct queue_decision *decis
 			if (!has)
 				dispatch_start(env, decision, i);
 			else if (slots && json_get_bool(job->facts, "elastic", false))
-				dispatch_resize(env, decision, i);
+				dispatch_resize(env,
+						note(env, i, new_event(decision, i, "resize")));
 			else
 				dispatch_yield(env, decision, i);
 		}

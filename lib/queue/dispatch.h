@@ -20,6 +20,8 @@ struct dispatch_env {
 bool dispatch_is_alive(const struct dispatch_env *env, const struct queue_job *job);
 /* Resends stop requests that have not been delivered. */
 void dispatch_stop(const struct dispatch_env *env);
+/* Sends its hosts to a running job, which may be NULL. */
+void dispatch_resize(const struct dispatch_env *env, const struct queue_job *job);
 /* Starts, stops and resizes jobs as decided. */
 void dispatch(const struct dispatch_env *env, const struct queue_decision *decision);
 

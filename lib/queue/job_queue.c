@@ -47,7 +47,10 @@ static void set_slots(struct queue_job *job, const struct json *event, double at
 {
 	const struct json *slots = json_get(event, "slots"), *gpus = json_get(event, "gpus");
 
-	job->service_s += (double)queue_job_slots(job) * (at - job->changed);
+	job->service_s += (double)job->charged * (at - job->changed);
+	job->charged = 0;
+	for (size_t i = 0; i < json_size(slots); i++)
+		job->charged += (size_t)json_count(json_at(slots, i), 0);
 	job->changed = at;
 	for (size_t i = 0; i < job->host_count; i++) {
 		struct queue_host *host = &job->hosts[i];
@@ -55,6 +58,7 @@ static void set_slots(struct queue_job *job, const struct json *event, double at
 
 		host->has = (size_t)json_get_count(slots, host->name, 0);
 		host->used |= host->has > 0;
+		host->visited |= host->used;
 		free(host->gpus);
 		host->gpus = list ? xstrdup(list) : NULL;
 	}
@@ -164,7 +168,7 @@ static void queue_remove(struct queue_job *job, const struct json *event, double
 {
 	(void)event;
 	(void)at;
-	job->stops = queue_job_slots(job) > 0;
+	job->stops = job->charged > 0;
 	job->state = QUEUE_REMOVED;
 }
 
@@ -248,6 +252,7 @@ static void take_new(struct job_queue *queue, struct json *event, unsigned id, d
 	job->after = after ? xcalloc(job->after_count, sizeof(*job->after)) : NULL;
 	for (size_t i = 0; after && i < job->after_count; i++)
 		job->after[i] = (unsigned)json_count(json_at(after, i), 0);
+	queue_loans_offer(queue, job);
 }
 
 static unsigned last_id(const struct job_queue *queue)
@@ -267,6 +272,8 @@ static void take(void *arg, struct json *event)
 		take_new(queue, event, id, at);
 		return;
 	}
+	if (json_get(event, "host"))
+		queue_loans_apply(queue, event);
 	for (size_t i = 0; job && i < ARRAY_SIZE(events); i++)
 		if (strcmp(events[i].name, name) == 0)
 			events[i].apply(job, event, at);
@@ -292,14 +299,18 @@ static void resolve_dependencies(struct job_queue *queue)
 	}
 }
 
+void queue_host_release(struct queue_host *host)
+{
+	free(host->name);
+	free(host->machine);
+	free(host->gpus);
+	free(host->allowed_gpus);
+}
+
 static void job_release(struct queue_job *job)
 {
-	for (size_t i = 0; i < job->host_count; i++) {
-		free(job->hosts[i].name);
-		free(job->hosts[i].machine);
-		free(job->hosts[i].gpus);
-		free(job->hosts[i].allowed_gpus);
-	}
+	for (size_t i = 0; i < job->host_count; i++)
+		queue_host_release(&job->hosts[i]);
 	free(job->hosts);
 	free(job->after);
 	free(job->run_dir);
@@ -316,6 +327,9 @@ static void reset(void *arg)
 	free(queue->jobs);
 	queue->jobs = NULL;
 	queue->count = 0;
+	while (queue->loan_count)
+		json_free(queue->loans[--queue->loan_count].facts);
+	free(TAKE(queue->loans));
 }
 
 int job_queue_open(struct job_queue *out, struct error *err)
@@ -334,6 +348,11 @@ int job_queue_read(struct job_queue *queue, struct error *err)
 	if (status > 0)
 		resolve_dependencies(queue);
 	return status;
+}
+
+int job_queue_lock(struct job_queue *queue, struct error *err)
+{
+	return journal_lock(&queue->journal, err) < 0 || job_queue_read(queue, err) < 0 ? -1 : 0;
 }
 
 static int compare_id(const void *id, const void *job)
@@ -438,6 +457,14 @@ bool job_queue_is_busy(const struct job_queue *queue)
 			return true;
 	}
 	return false;
+}
+
+const struct queue_host *queue_job_host(const struct queue_job *job, const char *machine)
+{
+	for (size_t i = 0; i < job->host_count; i++)
+		if (strcmp(job->hosts[i].machine, machine) == 0)
+			return &job->hosts[i];
+	return NULL;
 }
 
 size_t queue_job_slots(const struct queue_job *job)

@@ -7,6 +7,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/queue/journal.h"
+#include "lib/queue/queue_loans.h"
 
 struct error;
 struct json;
@@ -21,11 +22,13 @@ enum queue_state {
 
 /* A host of a job. Different jobs may use different names for the same machine. */
 struct queue_host {
-	char *name;	    /* name in the job's hosts file */
-	char *machine;	    /* common to all jobs: address and port, or "local" */
-	size_t slots;	    /* maximum that the job may use */
-	size_t has;	    /* slots in use */
-	bool used;	    /* by the current or last attempt */
+	char *name;    /* name in the job's hosts file */
+	char *machine; /* common to all jobs: address and port, or "local" */
+	size_t slots;  /* maximum that the job may use */
+	size_t has;    /* slots in use */
+	bool used;     /* by the current or last attempt */
+	bool visited;  /* by any attempt */
+	bool loaned;
 	char *gpus;	    /* assigned GPUs, as in CUDA_VISIBLE_DEVICES; NULL: all */
 	char *allowed_gpus; /* from the job's hosts file; NULL: all */
 };
@@ -61,6 +64,7 @@ struct queue_job {
 	double began;	  /* end of its last wait */
 	double waited_s;  /* length of its last wait */
 	double service_s; /* slot-seconds used until `changed` */
+	size_t charged;	  /* slots since `changed`, also on loans that the journal has dropped */
 	int status;	  /* exit status of the last attempt */
 	char *why;	  /* last reason given in an event; NULL: none */
 };
@@ -69,12 +73,17 @@ struct job_queue {
 	struct journal journal;
 	struct queue_job *jobs; /* sorted by ID */
 	size_t count;
+	struct queue_loan *loans;
+	size_t loan_count;
+	size_t loan_events; /* applied so far; each may change the hosts of all jobs */
 };
 
 /* Does not load the jobs: call job_queue_read, which can be slow for a long queue. */
 int job_queue_open(struct job_queue *out, struct error *err);
 /* Applies new journal events. Returns 1 if there were any, which invalidates pointers to jobs. */
 int job_queue_read(struct job_queue *queue, struct error *err);
+/* Locks the journal and reads it. Call journal_unlock even after a failure. */
+int job_queue_lock(struct job_queue *queue, struct error *err);
 /* Returns NULL if there is no such job. */
 struct queue_job *job_queue_find(const struct job_queue *queue, unsigned id);
 
@@ -105,6 +114,9 @@ double queue_job_service_s(const struct queue_job *job); /* slot-seconds used so
 char *job_queue_file(const struct job_queue *queue, unsigned id, const char *name);
 /* Removes the job's directory. Returns the result of owned_remove. */
 int job_queue_remove_files(const struct job_queue *queue, unsigned id, struct error *err);
+/* Returns the job's first host on a machine, or NULL. */
+const struct queue_host *queue_job_host(const struct queue_job *job, const char *machine);
+void queue_host_release(struct queue_host *host);
 void job_queue_release(struct job_queue *queue);
 
 #endif

@@ -136,13 +136,19 @@ void machines_update(struct machines *machines, const struct job_queue *queue)
 		else
 			machine_release(&machines->entries[i]);
 	machines->count = kept;
+	for (size_t i = 0; i < machines->count; i++) {
+		const struct queue_loan *loan = queue_loan_of(queue, machines->entries[i].name);
+
+		machines->entries[i].loaned = loan != NULL;
+		machines->entries[i].reclaimed = loan && loan->state == LOAN_RECLAIMING;
+	}
 }
 
 size_t machine_usable(const struct machine *machine)
 {
 	size_t free = machine->slots > machine->others ? machine->slots - machine->others : 0;
 
-	if (machine->asked == 0 || machine->error)
+	if (machine->asked == 0 || machine->error || machine->reclaimed)
 		return 0;
 	return free > machine->kept ? free : machine->kept;
 }
@@ -181,26 +187,27 @@ static void *query_run(void *arg)
 	return NULL;
 }
 
-/* Reads the machine's SSH settings from its job's hosts file. */
+/* Reads the machine's SSH settings from its job's hosts file, or from its loan. */
 static int find_host(struct machine_query *query, const struct job_queue *queue,
 		     const struct machine *machine)
 {
 	const struct queue_job *job = job_queue_find(queue, machine->job);
+	const struct queue_host *host = job ? queue_job_host(job, machine->name) : NULL;
+	const struct queue_loan *loan = queue_loan_of(queue, machine->name);
 	SCOPED_FREE char *path = job_queue_file(queue, machine->job, "all-hosts.yaml");
 	SCOPED(hosts_release) struct hosts hosts = { 0 };
-	int status = hosts_load_stored(&hosts, path, &query->err);
+	size_t i = loan ? 0 : host ? (size_t)(host - job->hosts) : SIZE_MAX;
 
-	for (size_t i = 0; job && status == 0 && i < hosts.count && i < job->host_count; i++)
-		if (strcmp(job->hosts[i].machine, machine->name) == 0) {
-			query->host = hosts.entries[i];
-			hosts.entries[i] = (struct host){ 0 };
-			break;
-		}
-	if (status == 0 && !query->host.name)
-		status = error_set(&query->err,
-				   "the hosts file '%s' has changed; add job %u to the queue again",
-				   path, machine->job);
-	return status;
+	if ((loan ? queue_loan_load(&hosts, loan, &query->err)
+		  : hosts_load_stored(&hosts, path, &query->err)) < 0)
+		return -1;
+	if (i >= hosts.count)
+		return error_set(&query->err,
+				 "the hosts file '%s' has changed; add job %u to the queue again",
+				 path, machine->job);
+	query->host = hosts.entries[i];
+	hosts.entries[i] = (struct host){ 0 };
+	return 0;
 }
 
 static void query_free(struct machine_query *query)

@@ -35,8 +35,8 @@ struct machine {
 	double turn_end;	  /* clock_now until which this queue does not yield */
 	unsigned *workers;	  /* [worker_count] job ID for each slot that this queue locks */
 	size_t worker_count;
-	bool loaned;
-	bool silent; /* the last query failed */
+	bool loaned, reclaimed; /* both are true until a reclaimed machine is returned */
+	bool silent;		/* the last query failed */
 	size_t gpus;
 	unsigned char gpu_users[MACHINE_GPUS]; /* other users' ranks on each GPU */
 	char *users;			       /* other users: "ada@laptop (2 slots)" */

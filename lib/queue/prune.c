@@ -21,7 +21,11 @@ static int keeps_event(void *arg, const struct json *event)
 	const struct pruning *pruning = arg;
 	const struct queue_job *job =
 		job_queue_find(pruning->queue, (unsigned)json_get_count(event, "job", 0));
+	const struct queue_loan *loan =
+		queue_loan_find(pruning->queue, json_get_text_or(event, "host", ""));
 
+	if (loan)
+		return json_get_real(event, "at", 0) >= loan->lent;
 	return job && pruning->kept[job - pruning->queue->jobs];
 }
 

@@ -246,6 +246,24 @@ int backup_newest(struct backup *backup, struct output_files *out, struct error 
 	return status;
 }
 
+bool backup_needs_others(const struct backup *backup, const struct host_sessions *sessions)
+{
+	const struct generation *newest = backup_whole(backup, 0);
+
+	for (size_t i = 0; newest && i < newest->files.count; i++) {
+		const struct output_file *file = &newest->files.entries[i];
+		const struct backup_host *host = backup->hosts;
+		bool stays =
+			(file->flags & BACKUP_OPTIONAL) || json_get(backup->here, file->digest);
+
+		for (size_t k = 0; k < sessions->count && !stays; k++)
+			stays = sessions->entries[k].ssh && backup_host_has(host++, file);
+		if (!stays)
+			return true;
+	}
+	return false;
+}
+
 static void close_store(struct backup *backup, struct backup_host *host, enum output_message verb)
 {
 	struct output_client client = backup_client(backup, host);

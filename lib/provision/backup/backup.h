@@ -30,6 +30,8 @@ void backup_refresh(struct backup *backup); /* finds that out again */
  * missing SPARE and NEAR files. Those in `home` are flagged SHARES. If there was a newer one,
  * describes it, and returns -1 if it was safe on hosts, or else 1. */
 int backup_newest(struct backup *backup, struct output_files *out, struct error *err);
+/* After backup_seat: true if only other hosts than these have part of the newest generation. */
+bool backup_needs_others(const struct backup *backup, const struct host_sessions *sessions);
 /* Forgets all other hosts and all generations after backup_newest, and begins to copy. */
 int backup_start(struct backup *backup, const struct host_sessions *sessions, struct error *err);
 

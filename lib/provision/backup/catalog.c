@@ -167,6 +167,27 @@ bool catalog_is_home(const struct catalog *catalog, const struct output_file *fi
 	return output_file_same(own, file) && strcmp(own->digest, file->digest) == 0;
 }
 
+bool catalog_is_collected(const char *run_dir)
+{
+	bool is_home = true;
+
+	for (int kind = 0; kind < BACKUP_KINDS; kind++) {
+		SCOPED_FREE char *path = xasprintf("%s/" RUNDIR_GENERATIONS, run_dir, kind);
+		struct catalog catalog = { &(struct backup_env){ .home = RUNDIR_OUTPUTS },
+					   .path = path };
+		struct output_files files = { 0 };
+
+		catalog_load(&catalog);
+		if (catalog.count)
+			files = catalog.entries[catalog.count - 1].files;
+		for (size_t i = 0; i < files.count; i++)
+			is_home &= (files.entries[i].flags & (BACKUP_SPARE | BACKUP_NEAR)) ||
+				   catalog_is_home(&catalog, &files.entries[i]);
+		catalog_clear(&catalog);
+	}
+	return is_home;
+}
+
 static bool is_untouched(const struct catalog *catalog, const struct output_file *file)
 {
 	SCOPED_FREE char *path = catalog_home_path(catalog, file->name);

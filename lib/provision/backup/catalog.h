@@ -31,6 +31,7 @@ struct catalog {
 void catalog_open(struct catalog *catalog, const struct backup_env *env);
 /* False if the run directory no longer has a whole generation. May first complete a commit. */
 bool catalog_has_outputs(const char *run_dir, bool completes);
+bool catalog_is_collected(const char *run_dir); /* true if its newest generations are home */
 /* Fails if the run directory has been removed or replaced. */
 int catalog_check(const struct catalog *catalog, struct error *err);
 int catalog_save(const struct catalog *catalog, struct error *err);

@@ -15,7 +15,7 @@
 #include "lib/base/scoped.h"
 #include "lib/config/variable.h"
 #include "lib/config/words.h"
-#include "lib/hosts/hosts.h"
+#include "lib/hosts/hosts_load.h"
 #include "lib/protocol/output_files.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/connection/workdir.h"
@@ -76,12 +76,14 @@ int host_kill(struct ssh *ssh, const char *variable, const char *spared, double 
 		xasprintf("for f in $(grep -lsxzF \"%s\" /proc/[0-9]*/environ); do "
 			  "p=${f#/proc/}; p=${p%%%%/*}; "
 			  "case \" %s\" in *\" $p \"*) ;; "
-			  "*) kill -9 $p;; esac; done",
+			  "*) kill -9 $p; echo dstrain-killed;; esac; done",
 			  variable, spared);
 	struct ssh_command command = { .command = script, .timeout_s = timeout_s };
 	SCOPED_BUF struct buf output = { 0 };
 
-	return ssh_run(ssh, &command, &output, err);
+	if (ssh_run(ssh, &command, &output, err) < 0)
+		return -1;
+	return strstr(buf_text(&output), "dstrain-killed") != NULL;
 }
 
 /* Identifies the workers of a run on this host, also after a resume. It includes the host name,
@@ -291,7 +293,12 @@ static int start_remote(const struct host_session *session, const char *remote, 
 static int start_outlasting(const struct host_session *session, const char *command,
 			    struct process *out, struct error *err)
 {
-	SCOPED_FREE char *remote = xasprintf("exec \"%s\" %s", session->binary, command);
+	const struct host *host = session->host;
+	size_t loan = variable_find(host->env, host->env_count, HOSTS_LOAN);
+	SCOPED_FREE char *remote = loan < host->env_count
+					   ? xasprintf("export \"%s\"; exec \"%s\" %s",
+						       host->env[loan], session->binary, command)
+					   : xasprintf("exec \"%s\" %s", session->binary, command);
 
 	if (ssh_start_until(session->ssh, remote, clock_now() + PROMPT_S, out, err) == 0)
 		return 0;

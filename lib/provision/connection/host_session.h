@@ -68,7 +68,7 @@ void host_cache_script(const struct host *host, const char *variable, struct buf
  * A second argument names another kind of mark. */
 extern const char host_work_script[];
 /* Kills remote processes that have `variable` ("NAME=value") in their environment, except those in
- * `spared`, a list of pids each followed by a space. */
+ * `spared`, a list of pids each followed by a space. Returns 1 if there were any. */
 int host_kill(struct ssh *ssh, const char *variable, const char *spared, double timeout_s,
 	      struct error *err);
 /* Kills the processes that earlier starts of the run `rundir` left on a remote host. */
