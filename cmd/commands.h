@@ -12,7 +12,8 @@ extern const struct command attach_command, bench_command, check_command, ckpt_c
 
 extern const struct command *const commands[]; /* NULL-terminated */
 
-extern const struct command follow_command; /* internal; see recover_find */
+extern const struct command follow_command;   /* internal; see recover_find */
+extern const struct command watchdog_command; /* internal */
 
 struct follow;
 struct train_flags;

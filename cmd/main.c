@@ -28,8 +28,8 @@ const struct command *const commands[] = {
 
 /* These are not in the overview or in completion. */
 static const struct command *const internal_commands[] = {
-	&worker_command, &orphan_command,   &adopt_command,	 &agent_command,
-	&follow_command, &selftest_command, &nccl_check_command,
+	&worker_command, &orphan_command,   &adopt_command,    &agent_command,
+	&follow_command, &watchdog_command, &selftest_command, &nccl_check_command,
 };
 
 static int main_run(const struct command *command, int argc, char **argv)

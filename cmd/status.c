@@ -101,6 +101,8 @@ static void print_run(const struct run *run)
 
 	table_add_pair(&table, "run", "%s", run->dir);
 	table_add_pair(&table, "state", "%s", run_state(run));
+	add_text(&table, run->facts, "stale", "out of date");
+	add_seconds(&table, run->facts, "stale_s", "since last status");
 	if (run_remote_host(run))
 		table_add_pair(&table, "host", "%s (run `dstrain status` there for details)",
 			       run_remote_host(run));
@@ -118,7 +120,7 @@ static void print_run(const struct run *run)
 		table_add_pair(&table, "safe copy", "%s", copy);
 	add_text(&table, json_get(run->facts, "backup"), "warning", "warning");
 	add_text(&table, run->facts, "advice", "note");
-	if (run->live && strcmp(run_state(run), "waiting") != 0)
+	if (run->live && !run_is(run, "waiting") && !json_get(run->facts, "stale"))
 		add_seconds(&table, run->facts, "left_s", "time left");
 	output_table(&table);
 }
@@ -141,10 +143,10 @@ static void print_diagram(const struct run *run)
 
 static void log_remedy(const struct run *run)
 {
-	bool killed = strcmp(run_state(run), "killed") == 0;
+	bool killed = run_is(run, "killed");
 	SCOPED_FREE char *remedy = NULL;
 
-	if (!killed && strcmp(run_state(run), "lost") != 0)
+	if (!killed && !run_is(run, "lost"))
 		return;
 	remedy = run_remedy(run);
 	log_info("%s; %s", killed ? "the run's orchestrator was killed" : "the run lost a worker",

@@ -1,5 +1,5 @@
 /* dstrain stop: asks a run to save a checkpoint and end. */
-#include <string.h>
+#include <signal.h>
 
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
@@ -11,14 +11,16 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/rundir/control_client.h"
-#include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
+#include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
 #include "lib/rundir/safe_copy.h"
 #include "lib/system/clock.h"
+#include "lib/system/lock.h"
 #include "lib/system/log.h"
 
 #define ANSWER_S 5.0
+#define STALE_S	 45.0 /* longest wait for a run that has the request, but no current status */
 #define SHOW_S	 1.0
 #define LEAVE_S	 10.0 /* time to end after the result, or after the loss of the connection */
 
@@ -28,17 +30,12 @@ struct stop_flags {
 	bool now;
 };
 
-static bool is_state(const struct run *run, const char *state)
-{
-	return strcmp(run_state(run), state) == 0;
-}
-
 /* Reports the end of a command, which has neither steps nor checkpoints. */
 static int report_command_end(const struct run *run, const struct stop_flags *flags, bool asked)
 {
 	double ran = json_get_real(run->facts, "elapsed_s", 0);
-	bool as_asked = is_state(run, "stopped") || is_state(run, "done") ||
-			(is_state(run, "aborted") && (flags->now || ran == 0));
+	bool as_asked = run_is(run, "stopped") || run_is(run, "done") ||
+			(run_is(run, "aborted") && (flags->now || ran == 0));
 	struct units_text time = units_show_seconds(ran);
 	SCOPED_FREE char *copy = safe_copy_show(run->facts);
 
@@ -66,14 +63,7 @@ static int report_end(const struct run *run, const struct stop_flags *flags, boo
 	unsigned long long step = json_get_count(run->facts, "step", 0);
 	unsigned long long saved = json_get_count(run->facts, "checkpoint_step", 0);
 
-	if (flags->common.json)
-		output_json(run->facts);
-	if (is_state(run, "unattended")) {
-		log_error("cannot stop '%s' while its hosts are unreachable; try again later",
-			  run->dir);
-		return EXIT_LOST;
-	}
-	if (is_state(run, "killed")) {
+	if (run_is(run, "killed")) {
 		SCOPED_FREE char *remedy = run_remedy(run);
 
 		log_error("'%s' %s: its orchestrator was killed; %s", run->dir,
@@ -88,12 +78,12 @@ static int report_end(const struct run *run, const struct stop_flags *flags, boo
 			 step);
 		return EXIT_DONE;
 	}
-	if (is_state(run, "stopped") || is_state(run, "done")) {
+	if (run_is(run, "stopped") || run_is(run, "done")) {
 		log_info("%s after step %llu; the latest checkpoint is at step %llu",
 			 run_state(run), step, saved);
 		return EXIT_DONE;
 	}
-	if (is_state(run, "aborted") && (flags->now || !step)) {
+	if (run_is(run, "aborted") && (flags->now || !step)) {
 		log_info("aborted after step %llu; the latest checkpoint is at step %llu", step,
 			 saved);
 		return EXIT_DONE;
@@ -102,38 +92,38 @@ static int report_end(const struct run *run, const struct stop_flags *flags, boo
 	return EXIT_FAILED;
 }
 
-static void show_saving(const char *dir)
+static void show_saving(const struct json *saving)
 {
-	SCOPED_JSON struct json *status = NULL;
+	double bytes = json_get_real(saving, "bytes", 0), total = json_get_real(saving, "total", 0);
 	SCOPED_FREE char *text = NULL;
-	double bytes, total;
 
-	control_client_ask(dir, control_client_request("status"), SHOW_S, &status);
-	bytes = json_get_real(json_get(status, "saving"), "bytes", 0);
-	total = json_get_real(json_get(status, "saving"), "total", 0);
 	text = xasprintf("saving: %s %s%s", units_show_bytes(bytes).text,
 			 total > 0 ? "of " : "so far",
 			 total > 0 ? units_show_bytes(total).text : "");
 	log_status(total > 0 ? bytes / total : 0, bytes > 0 ? text : "");
 }
 
-/* Returns 0 once the orchestrator has sent the result or closed the connection. */
-static int await_result(struct control_client *client, const char *dir, struct error *err)
+/* Returns 0 once the orchestrator has sent the result or closed the connection. In any case, `err`
+ * gets the last reason for a stale status. */
+static int await_result(struct control_client *client, struct run *run, struct error *err)
 {
-	for (bool answered = false;; answered = true) {
+	for (double deadline = clock_now() + ANSWER_S; clock_now() < deadline;) {
 		SCOPED_JSON struct json *answer = NULL;
-		int got = control_client_next(client, clock_now() + (answered ? SHOW_S : ANSWER_S),
-					      &answer, err);
+		int got = control_client_next(client, clock_now() + SHOW_S, &answer, IGNORE_ERROR);
 
 		if (got < 0 || json_has_text(answer, "kind", "result"))
 			return 0;
-		if (got == 0 && answered)
-			show_saving(dir);
-		else if (got == 0)
-			return error_set(err, "its orchestrator is not responding");
 		if (json_has_text(answer, "kind", "error"))
 			return error_set(err, "%s", json_get_text(answer, "text"));
+		if (got == 0)
+			run_refresh(run);
+		if (got > 0 || !json_get_text(run->facts, "stale"))
+			deadline = clock_now() + STALE_S;
+		else
+			error_set(err, "%s", json_get_text(run->facts, "stale"));
+		show_saving(json_get(run->facts, "saving"));
 	}
+	return -1;
 }
 
 static int ask_to_stop(struct run *run, const struct stop_flags *flags, struct error *err)
@@ -147,7 +137,7 @@ static int ask_to_stop(struct run *run, const struct stop_flags *flags, struct e
 	json_add_bool(question, "now", flags->now);
 	status = run_request(run, question, &client, err);
 	if (status == 0) {
-		status = await_result(&client, run->dir, err);
+		status = await_result(&client, run, err);
 		log_status(1, "");
 		control_client_close(&client);
 	}
@@ -156,21 +146,40 @@ static int ask_to_stop(struct run *run, const struct stop_flags *flags, struct e
 	return run->live ? status : 0;
 }
 
+/* Returns true if it has ended a hung orchestrator or follower. */
+static bool kill_silent(struct run *run)
+{
+	struct lock_holder holder;
+
+	if (!run_is(run, "silent") || json_get(run->facts, "coordinator") ||
+	    !rundir_holder(run->dir, &holder) || holder.foreign || holder.pid <= 0)
+		return false;
+	log_warn("killing process %d, which is not responding", holder.pid);
+	return kill(holder.pid, SIGKILL) == 0 && run_await_end(run, LEAVE_S);
+}
+
 static int stop(const struct flags *common)
 {
 	const struct stop_flags *flags = FLAGS_AS(common, struct stop_flags);
 	SCOPED(run_release) struct run run = { 0 };
 	struct error err;
-	bool asked;
+	bool asked, killed;
 
 	if (recover_find(&run, flags->common.operands[0], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	asked = run.live;
-	if (asked && ask_to_stop(&run, flags, &err) < 0) {
-		log_error("cannot stop '%s': %s", run.dir, err.text);
-		return EXIT_FAILED;
-	}
-	return report_end(&run, flags, asked);
+	error_set(&err, "its results have not been collected");
+	killed = asked && ask_to_stop(&run, flags, &err) < 0 && flags->now && kill_silent(&run);
+	if (killed && run_is(&run, "unattended"))
+		return stop(common);
+	if (flags->common.json && !run.live)
+		output_json(run.facts);
+	if (!run.live && !run_is(&run, "unattended"))
+		return killed && !run_is_orphaned(&run) ? EXIT_DONE
+							: report_end(&run, flags, asked);
+	log_error("cannot %s '%s': %s%s", run.live ? "stop" : "finish stopping", run.dir, err.text,
+		  run_is(&run, "silent") && !flags->now ? "; to kill it, add --now" : "");
+	return run_is(&run, "unattended") ? EXIT_LOST : EXIT_FAILED;
 }
 
 #define TO(field) offsetof(struct stop_flags, field)

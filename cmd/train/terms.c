@@ -6,6 +6,7 @@
 #include "lib/base/fields.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
+#include "lib/rundir/notify.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/log.h"
@@ -28,8 +29,8 @@ void terms_record(const struct rundir *rundir, const struct train_flags *flags, 
 	json_add_text(json, "ranks", ranks);
 	json_add_real(json, "patience_s", flags->patience_s);
 	json_add_real(json, "orphans_s", flags->orphans_s);
-	json_add_text(json, "notify", flags->notify);
-	json_add_text(json, "alert", flags->alert);
+	notify_record(json, "notify", flags->notify);
+	notify_record(json, "alert", flags->alert);
 	json_add_real(json, "alert_after_s", flags->alert_s);
 	if (run_file_write_json(rundir->path, RUNDIR_ELASTIC, json, &err) < 0)
 		log_warn("%s", err.text);

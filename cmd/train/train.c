@@ -135,6 +135,7 @@ int train_exit_status(enum supervise_end end)
 void train_open(struct train *train)
 {
 	SCOPED_FREE char *log = NULL;
+	bool is_watched = train->server;
 	struct error err;
 
 	if (train->started > 0)
@@ -156,6 +157,8 @@ void train_open(struct train *train)
 					 .name = train->load->job.params.name,
 					 .run_dir = train->rundir.path,
 					 .server = train->server };
+	if (!is_watched && train->server)
+		notify_watch(&train->alerts, train->flags->notify);
 	if (!train->is_adopted)
 		log_info("run directory %s", train->rundir.path);
 }

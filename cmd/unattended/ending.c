@@ -2,6 +2,7 @@
 #include "cmd/unattended/ending.h"
 
 #include <math.h>
+#include <signal.h>
 #include <stdio.h>
 
 #include "cmd/cli/cmd.h"
@@ -123,12 +124,12 @@ static struct json *lost_result(const struct ending *ending)
 	const struct json *hosts = json_get(ending->record, "hosts");
 	SCOPED(manifest_release) struct manifest newest = { 0 };
 	struct error why;
-	struct summary summary = { .end = SUPERVISE_LOST,
+	struct summary summary = { .end = ending->is_killed ? SUPERVISE_ABORTED : SUPERVISE_LOST,
 				   .why = &why,
 				   .name = json_get_text(ending->record, "name"),
 				   .rundir = dir,
 				   .hosts = json_size(hosts),
-				   .exit_status = EXIT_LOST };
+				   .exit_status = ending->is_killed ? 128 + SIGTERM : EXIT_LOST };
 
 	free(rundir_newest_checkpoint(dir, &newest, &why));
 	for (size_t i = 0; i < json_size(hosts); i++)

@@ -43,6 +43,7 @@ struct ending {
 	bool lacks_outputs;   /* it has no whole generation of them */
 	bool was_live;	      /* this process has seen the run train */
 	bool is_stopped;      /* the user has asked this process to stop it */
+	bool is_killed;	      /* this process has killed the coordinator for that */
 	int signal;	      /* that this process has received; 0: none */
 	struct json *result;  /* owned; NULL unless the coordinator has sent it */
 

@@ -34,6 +34,7 @@
 
 #define LOOK_S	  0.05
 #define STATUS_S  0.5  /* interval of status requests */
+#define STALE_S	  5.0  /* age at which a status is out of date */
 #define RETRY_S	  2.0  /* interval of connections */
 #define BACKLOG_S 5.0  /* longest wait of a command for the results of a live run */
 #define SILENT_S  20.0 /* after which a stop gives up, and an elastic run leaves its coordinator */
@@ -54,18 +55,21 @@ struct follower {
 	struct visit visit;
 	struct child watch; /* the agent of that name */
 	struct live_view view;
-	uint64_t logged; /* bytes of the coordinator's log that were shown */
+	struct alerts alerts;
+	const char *on_end; /* the --notify command */
+	uint64_t logged;    /* bytes of the coordinator's log that were shown */
 
 	struct json *status;  /* the coordinator's latest; NULL: none yet */
 	struct json *result;  /* in case it cannot write that to its disk */
 	double event_time;    /* of the last event, which each connection repeats */
 	double asked;	      /* time of the last request for it */
+	double status_time;   /* Unix time, which includes a sleep of this machine */
 	double reached;	      /* time of the last round from the coordinator, or of the start */
 	uint64_t newest_step; /* of the checkpoints in the last complete round */
 	double copied;	      /* Unix time at which the second host had the newest work */
 	double warned_s;      /* the time since then at the last warning */
 	bool lacks_outputs;   /* the coordinator does */
-	bool was_found, was_live;
+	bool was_found, was_live, has_ended, is_killed;
 	bool is_connected; /* to the coordinator */
 	bool from_copy;	   /* the last finding is that of the copy */
 	struct error why;  /* of FOUND_NOTHING */
@@ -107,22 +111,41 @@ static void detach_follower(struct follower *follower)
 		log_level_set(LOG_INFO);
 }
 
+static bool is_silent(const struct follower *follower)
+{
+	return clock_wall() > follower->status_time + STALE_S;
+}
+
 static void report_status(void *arg, struct json *out)
 {
 	const struct follower *follower = arg;
-	double silent_s = clock_now() - follower->reached;
+	const char *problem = follower->reported.text;
+	struct error stale;
 
 	for (const char *key = NULL;
 	     follower->status && (key = json_next_key(follower->status, key));)
 		if (!json_get(out, key))
 			json_copy_member(out, follower->status, key);
-	if (!follower->status || !follower->is_connected) {
-		json_add_text(out, "state", "unattended");
-		json_remove(out, "ranks");
-	}
 	json_copy_member(out, follower->record, "coordinator");
 	if (follower->was_live)
-		json_add_real(out, "collected_s", silent_s);
+		json_add_real(out, "collected_s", clock_now() - follower->reached);
+	if (problem[0] && follower->reported.kind == ERROR_WRITE)
+		json_add_text(out, "unsaved", problem);
+	if (follower->status && follower->is_connected && !is_silent(follower))
+		return;
+	json_remove(out, "ranks");
+	if (follower->is_connected ? follower->result || follower->visit.mirror.is_final
+				   : follower->has_ended && !problem[0]) {
+		json_add_text(out, "state", "stopping");
+		return;
+	}
+	error_set(&stale, "the coordinator on '%s' is not responding",
+		  json_get_text(follower->record, "coordinator"));
+	json_add_text(out, "state",
+		      follower->is_connected && is_silent(follower) ? "silent" : "unattended");
+	json_add_text(out, "stale", problem[0] ? problem : stale.text);
+	if (follower->status)
+		json_add_real(out, "stale_s", clock_wall() - follower->status_time);
 }
 
 static void request_stop(void *arg, double grace_s, bool now)
@@ -159,16 +182,13 @@ static void take_signals(struct follower *follower)
 }
 
 /* Warns if the newest work has long been on the coordinator alone. */
-static void check_second(struct follower *follower, const char *alert)
+static void check_second(struct follower *follower)
 {
 	struct json *status = follower->status;
 	const struct json *second = json_get(status, SAFE_COPY_SECOND);
 	double newest = json_get_real(json_get(status, "backup"), "home_time", 0);
 	double copied = json_get_real(second, "time", 0), age_s;
-	struct alerts alerts = { alert, json_get_real(follower->record, "alert_after_s", 0),
-				 json_get_text(follower->record, "name"),
-				 follower->follow->rundir.path,
-				 .server = follower->follow->server };
+	struct alerts *alerts = &follower->alerts;
 	struct error why;
 
 	json_remove(status, "backup");
@@ -180,24 +200,27 @@ static void check_second(struct follower *follower, const char *alert)
 	error_set(&why, "the copy on '%s' is out of date: %s",
 		  json_get_text_or(follower->record, "copy", ""),
 		  json_get_text_or(second, "problem", "the transfer is slow"));
-	if (age_s > alert_patience(&alerts) || json_get(second, "problem"))
+	if (age_s > alert_patience(alerts) || json_get(second, "problem"))
 		json_add_text(status, SAFE_COPY_WARNING, why.text);
-	if (age_s > fmax(alert_patience(&alerts), 2 * follower->warned_s)) {
+	if (age_s > fmax(alert_patience(alerts), 2 * follower->warned_s)) {
 		follower->warned_s = age_s;
 		log_warn("%s", why.text);
-		alert_raise(&alerts, ALERT_BACKUP, why.text);
+		alert_raise(alerts, ALERT_BACKUP, why.text);
 	}
 }
 
 static void take_message(struct follower *follower, struct json *message)
 {
 	struct control_server *server = follower->follow->server;
-	const char *alert = ending_command(follower->flags->alert, follower->record, "alert");
+	const char *alert = follower->alerts.command;
 
 	if (json_has_text(message, "kind", "status")) {
 		json_free(follower->status);
 		follower->status = json_clone(message);
-		check_second(follower, alert);
+		if (is_silent(follower) && !json_get(message, "stale"))
+			follower->is_stop_sent = false; /* the request may have been dropped */
+		follower->status_time = clock_wall() - json_get_real(message, "stale_s", 0);
+		check_second(follower);
 		return;
 	}
 	if (json_has_text(message, "kind", "result")) {
@@ -251,7 +274,8 @@ static void exchange(struct follower *follower)
 	watch->output = lines.in;
 	if (got < 0)
 		child_release(watch);
-	else if (follower->follow->mode == FOLLOW_COLLECTED && follower->status &&
+	else if (follower->follow->mode == FOLLOW_COLLECTED &&
+		 (follower->status || follower->visit.is_live) &&
 		 clock_now() > follower->reached + BACKLOG_S)
 		detach_follower(follower);
 }
@@ -280,6 +304,20 @@ static void pause_for(struct follower *follower, double seconds)
 		clock_sleep(LOOK_S);
 }
 
+/* Enforces an immediate stop. The next round then finds that the run has ended. */
+static void kill_silent(struct follower *follower)
+{
+	SCOPED_FREE char *mark =
+		xasprintf("DSTRAIN_RUN=%s", json_get_text(follower->record, "mark"));
+
+	if (!json_get_bool(follower->stop, "now", false) || !is_silent(follower) ||
+	    clock_now() < follower->stop_time + STALE_S || follower->is_killed)
+		return;
+	log_warn("killing the coordinator, which is not responding");
+	follower->is_killed =
+		host_kill(follower->visit.session.ssh, mark, "", SILENT_S, IGNORE_ERROR) == 0;
+}
+
 static enum finding pull_round(struct follower *follower)
 {
 	struct visit *visit = &follower->visit;
@@ -287,6 +325,12 @@ static enum finding pull_round(struct follower *follower)
 	int status = visit_pull(visit, &follower->why);
 	bool gives_up = follower->stop || json_get_text(follower->record, "ranks");
 
+	follower->was_live |= visit->is_live && !follower->from_copy;
+	follower->has_ended |= visit->mirror.is_final && !follower->from_copy;
+	if (follower->is_connected && visit->is_live)
+		kill_silent(follower);
+	if (status < 0 && follower->has_ended)
+		error_prefix(&follower->why, "the run has ended, but cannot be collected");
 	if (status < 0 || is_gone(follower))
 		return FOUND_NOTHING;
 	ending_relay_log(follower->follow, follower->record, &follower->logged);
@@ -305,8 +349,9 @@ static enum finding pull_round(struct follower *follower)
 		log_info("following the run on '%s' again", visit->session.host->name);
 	follower->reported.text[0] = '\0';
 	follower->reached = clock_now();
-	if (follower->status && (follower->follow->mode == FOLLOW_COLLECTED ||
-				 !json_has_text(follower->status, "state", "starting")))
+	if (follower->follow->mode == FOLLOW_COLLECTED
+		    ? follower->status || is_silent(follower)
+		    : follower->status && !json_has_text(follower->status, "state", "starting"))
 		detach_follower(follower);
 	return FOUND_LIVE;
 }
@@ -441,9 +486,7 @@ static enum finding follow_hosts(struct follower *follower)
 		     clock_now() > fmax(follower->stop_time, follower->reached) + SILENT_S))
 			return found;
 		if (strcmp(follower->why.text, follower->reported.text) != 0)
-			log_warn("cannot follow the run, which continues on its hosts; will try "
-				 "again: %s",
-				 follower->why.text);
+			log_warn("cannot follow the run, will try again: %s", follower->why.text);
 		follower->reported = follower->why;
 		detach_follower(follower);
 		pause_for(follower, RETRY_S);
@@ -465,6 +508,9 @@ static int follow_leave(struct follower *follower, enum finding found)
 			  follower->gone.text,
 			  shell_quote(json_get_text(follower->record, "coordinator")).text,
 			  json_get_text(follower->record, "id"));
+		if (follower->stop)
+			notify_failure(follower->on_end, &follower->alerts, "failed",
+				       follower->gone.text);
 		return EXIT_FAILED;
 	}
 	if (follower->leaves) {
@@ -477,6 +523,8 @@ static int follow_leave(struct follower *follower, enum finding found)
 			"the run is still training on its hosts; to change it, stop it first: "
 			"dstrain stop %s",
 			shell_path(dir).text);
+	if (follower->has_ended)
+		return output_failure(EXIT_LOST, &follower->why);
 	log_error("%s; the run may still be training on its hosts; try again later or, if they are "
 		  "gone, continue on others: dstrain resume %s --hosts HOSTS",
 		  follower->why.text, shell_path(dir).text);
@@ -498,8 +546,17 @@ static int follow_open(struct follower *follower, struct error *err)
 	terminal_unblock();
 	runs_enter(dir, NULL, err);
 	run_file_hosts(&follower->hosts, dir, RUNDIR_HOSTS, err); /* else SSH knows the names */
-	if (!follow->server)
-		follow->server = control_server_open(dir, log, err);
+	follower->on_end = ending_command(follower->flags->notify, follower->record, "notify");
+	follower->alerts =
+		(struct alerts){ ending_command(follower->flags->alert, follower->record, "alert"),
+				 follower->flags->alert_s > 0
+					 ? follower->flags->alert_s
+					 : json_get_real(follower->record, "alert_after_s", 0),
+				 json_get_text(follower->record, "name"), .run_dir = dir };
+	if (!follow->server && (follow->server = control_server_open(dir, log, err)))
+		notify_watch(&follower->alerts, follower->on_end);
+	follower->alerts.server = follow->server;
+	follower->status_time = clock_wall();
 	control_handlers(follow->server,
 			 &(struct control_handlers){ report_status, request_stop, follower });
 	control_resize(follow->server, refuse_resize, NULL);
@@ -522,6 +579,7 @@ static int follow_finish(struct follower *follower, enum finding found, const st
 				 .from_copy = follower->from_copy,
 				 .lacks_outputs = follower->lacks_outputs,
 				 .was_live = follower->was_live || follow->mode == FOLLOW_STARTED,
+				 .is_killed = follower->is_killed,
 				 .signal = follower->signal };
 
 	progress_hide();
@@ -569,6 +627,8 @@ int follow_run(struct follow *follow, const struct train_flags *flags, const str
 
 int follow_train(struct follow *follow, struct train *train, int status)
 {
+	if (follow->again && !train->is_handed_over && !train->result) /* for --notify */
+		train->result = run_file_json(train->rundir.path, RUNDIR_RESULT);
 	follow->again = false;
 	if (!train->is_handed_over)
 		return status;

@@ -289,8 +289,8 @@ static int transfer(struct handover *handover, struct error *err)
 	mirror_unpin(&mirror);
 	if (status < 0 || output_receive(&mirror.stream, err) < 0)
 		return explain_failure(handover, err);
-	json_add_text(handover->record, "notify", train->flags->notify);
-	json_add_text(handover->record, "alert", train->flags->alert);
+	notify_record(handover->record, "notify", train->flags->notify);
+	notify_record(handover->record, "alert", train->flags->alert);
 	json_add_real(handover->record, "alert_after_s", train->flags->alert_s);
 	if (rundir_sync(&train->rundir, err) < 0 ||
 	    run_file_write_json(mirror.root, RUNDIR_UNATTENDED, handover->record, err) < 0)

@@ -552,7 +552,8 @@ static int receive_bytes(struct output_stream *stream, const struct output_file 
 		failed = file_write_all(fd, stream->payload.next, stream->payload.left) < 0;
 	}
 	if (failed || (!is_live(file->name) && fsync(fd) < 0))
-		type = error_set(err, "cannot write '%s': %s", file->name, strerror(errno));
+		type = error_as(err, ERROR_WRITE, "cannot write '%s': %s", file->name,
+				strerror(errno));
 	fchmod(fd, file_user_mode(file->mode) | 0600);
 	file_close(&fd);
 	digest_end(digest, ours);

@@ -11,6 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
+#include "lib/rundir/notify.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/file.h"
@@ -68,8 +69,8 @@ static int adopt_record(const struct rundir *rundir, const struct train_flags *f
 	if (!record)
 		return -1;
 	rename_host(record, role, flags->from);
-	json_add_text(record, "notify", flags->notify);
-	json_add_text(record, "alert", flags->alert);
+	notify_record(record, "notify", flags->notify);
+	notify_record(record, "alert", flags->alert);
 	json_add_real(record, "alert_after_s", flags->alert_s);
 	if (json_get_text(record, "ranks"))
 		terms_record(rundir, flags, json_get_text(record, "ranks"));

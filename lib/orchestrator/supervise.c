@@ -35,10 +35,11 @@
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 
-#define SLICE_S 0.1  /* seconds of handling messages between two checks for silent workers */
-#define BREAK_S 30.0 /* time for workers to keep the state of their ranks */
-#define LEAVE_S 2.0  /* time for workers to exit by themselves */
-#define ABORT_S 1.0  /* the same after an abort */
+#define BLOCKED_S 20.0 /* time without a poll after which the status is stale */
+#define SLICE_S	  0.1  /* seconds of handling messages between two checks for silent workers */
+#define BREAK_S	  30.0 /* time for workers to keep the state of their ranks */
+#define LEAVE_S	  2.0  /* time for workers to exit by themselves */
+#define ABORT_S	  1.0  /* the same after an abort */
 
 #define PAUSE_S 50e-6 /* least time between polls, per worker */
 
@@ -219,6 +220,7 @@ static const char *state_of_run(const struct watch *w)
 static void report_status(void *arg, struct json *out)
 {
 	const struct watch *w = arg;
+	const char *unsaved = w->saver.count ? w->saver.why.text : w->unwritten.text;
 	struct json *ranks = json_array_new();
 
 	json_add_text(out, "state", state_of_run(w));
@@ -244,9 +246,14 @@ static void report_status(void *arg, struct json *out)
 	json_add(out, "ranks", ranks);
 	if (w->stop.saves)
 		json_add_count(json_add_object(out, "saving"), "bytes", w->stop.bytes);
-	if (w->saver.count || w->unwritten.text[0])
-		json_add_text(out, "advice",
-			      w->saver.count ? w->saver.why.text : w->unwritten.text);
+	if (unsaved[0]) {
+		json_add_text(out, "advice", unsaved);
+		json_add_text(out, "unsaved", unsaved);
+	} else if (w->polled > 0 && clock_now() > w->polled + BLOCKED_S) {
+		json_add_text(out, "state", "silent");
+		json_add_text(out, "stale", "the orchestrator is blocked on a disk or a host");
+		json_add_real(out, "stale_s", clock_now() - w->polled);
+	}
 	if (w->s->elastic && w->s->elastic->add_status)
 		w->s->elastic->add_status(w->s->elastic->arg, out);
 }

@@ -1,7 +1,8 @@
 /* Notifications: the --notify command when a run has ended, and alerts while it runs. */
-#define _GNU_SOURCE /* memfd_create */
+#define _GNU_SOURCE /* memfd_create, pipe2 */
 #include "lib/rundir/notify.h"
 
+#include <fcntl.h>
 #include <math.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -13,6 +14,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/shell.h"
 #include "lib/base/units.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/rundir.h"
@@ -83,11 +85,10 @@ static void notify_await(struct process *process)
 		log_warn("the --notify command failed: exit status %d", status.code);
 }
 
-/* Takes ownership of the strings in `facts`. */
-static int start_command(struct process *process, const char *command, char *facts[],
-			 const struct json *message, struct error *err)
+/* Takes ownership of the strings in `facts`, and of `input`. */
+static int start_command(struct process *process, const char *command, char *facts[], int input,
+			 struct error *err)
 {
-	int input = result_file(message);
 	int status = process_start_shell(process, command, facts, input, err);
 
 	file_close(&input);
@@ -112,19 +113,72 @@ void notify(const char *command, const struct json *result)
 
 	while (stop_take()) /* what ended the run is not meant for the command */
 		;
-	if (start_command(&process, command, facts, result, &err) < 0)
+	if (start_command(&process, command, facts, result_file(result), &err) < 0)
 		log_warn("cannot run the --notify command: %s", err.text);
 	else
 		notify_await(&process);
 	process_release(&process);
 }
 
+void notify_failure(const char *command, const struct alerts *run, const char *state,
+		    const char *why)
+{
+	SCOPED_JSON struct json *result = json_object_new();
+
+	json_add_text(result, "name", run->name);
+	json_add_text(result, "run_dir", run->run_dir);
+	json_add_text(result, "state", state);
+	json_add_text(result, "error", why);
+	json_add_count(result, "exit_status", EXIT_FAILURE);
+	if (command)
+		notify(command, result);
+}
+
+/* The shell exits at once. Its background job would otherwise read /dev/null. */
+static void start_background(const char *job, char *facts[], int input)
+{
+	SCOPED_FREE char *line = xasprintf("exec 3<&0; { %s; } <&3 3<&- &", job);
+	SCOPED(process_release) struct process process = { 0 };
+	struct error err;
+
+	if (start_command(&process, line, facts, input, &err) < 0)
+		log_warn("cannot run the --alert command: %s", err.text);
+	else
+		process_wait(&process, INFINITY, &(struct process_status){ 0 });
+}
+
+/* The pipe stays open until this process ends. */
+void notify_watch(const struct alerts *alerts, const char *on_end)
+{
+	SCOPED_FREE char *job = xasprintf(
+		"exec /proc/$PPID/exe watchdog -- \"$DSTRAIN_DIRECTORY\" %g >/dev/null 2>&1",
+		alerts->after_s);
+	int ends[2];
+
+	if ((!alerts->command && !on_end) || pipe2(ends, O_CLOEXEC) < 0)
+		return;
+	start_background(
+		job,
+		(char *[]){ xasprintf("DSTRAIN_ALERT=%s", alerts->command ? alerts->command : ""),
+			    xasprintf("DSTRAIN_NOTIFY=%s", on_end ? on_end : ""),
+			    xasprintf("DSTRAIN_NAME=%s", alerts->name),
+			    xasprintf("DSTRAIN_DIRECTORY=%s", alerts->run_dir), NULL },
+		ends[0]);
+}
+
+/* A command from an earlier record has its directory already. */
+void notify_record(struct json *record, const char *key, const char *command)
+{
+	static const char prefix[] = "cd -P -- ";
+	SCOPED_FREE char *here = getcwd(NULL, 0), *line = NULL;
+
+	if (here && command && strncmp(command, prefix, strlen(prefix)) != 0)
+		line = xasprintf("%s%s\n%s", prefix, shell_quote(here).text, command);
+	json_add_text(record, key, line ? line : command);
+}
+
 void alert_run(const char *command, const struct json *event)
 {
-	/* The shell exits at once. Its background job would otherwise read /dev/null. */
-	static const char background[] =
-		"exec 3<&0; { timeout -s KILL 60 /bin/sh -c \"$DSTRAIN_ALERT\" <&3 3<&- || echo "
-		"\"warning: the --alert command failed or timed out: exit status $?\" >&2; } &";
 	char *facts[] = { xasprintf("DSTRAIN_ALERT=%s", command),
 			  text_fact("DSTRAIN_NAME", event, "name"),
 			  text_fact("DSTRAIN_EVENT", event, "event"),
@@ -132,15 +186,10 @@ void alert_run(const char *command, const struct json *event)
 			  directory_fact(event),
 			  xstrdup(RUNDIR_CREATOR "="), /* else a retry of a queued job kills it */
 			  NULL };
-	struct process process = { 0 };
-	struct process_status ignored;
-	struct error err;
 
-	if (start_command(&process, background, facts, event, &err) < 0)
-		log_warn("cannot run the --alert command: %s", err.text);
-	else
-		process_wait(&process, INFINITY, &ignored);
-	process_release(&process);
+	start_background("timeout -s KILL 60 /bin/sh -c \"$DSTRAIN_ALERT\" || echo \"warning: the "
+			 "--alert command failed or timed out: exit status $?\" >&2",
+			 facts, result_file(event));
 }
 
 void alert_raise(struct alerts *alerts, enum alert_event event, const char *message)
@@ -174,7 +223,8 @@ void alert_pause(struct alerts *alerts, enum alert_event event, double seconds, 
 	struct error message;
 
 	if (is_long && !alerts->pause_raised) {
-		error_set(&message, "no progress for %s: %s",
+		error_set(&message, "%s for %s: %s",
+			  event == ALERT_BACKUP ? "unable to save" : "no progress",
 			  units_show_seconds(round(seconds)).text, why);
 		alert_raise(alerts, event, message.text);
 	}

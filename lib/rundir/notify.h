@@ -23,6 +23,14 @@ struct alerts {
 /* Runs `command` in the shell, with the main fields of `result` in its environment and the whole
  * result on standard input. Blocks for at most a minute. Failures are only logged. */
 void notify(const char *command, const struct json *result);
+/* Likewise, for a run that has no result. `command` may be NULL. */
+void notify_failure(const char *command, const struct alerts *run, const char *state,
+		    const char *why);
+/* Starts a process that raises alerts if this one hangs, and runs `on_end` (may be NULL) if this
+ * one is killed. */
+void notify_watch(const struct alerts *alerts, const char *on_end);
+/* Stores a command, which may be NULL, so that it will always run in the current directory. */
+void notify_record(struct json *record, const char *key, const char *command);
 
 /* Passes a message of kind "event" to control clients and to alert_run, within a rate limit. */
 void alert_raise(struct alerts *alerts, enum alert_event event, const char *message);

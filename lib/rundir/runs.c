@@ -117,10 +117,15 @@ static struct json *ask_status(const char *dir, const struct lock_holder *holder
 
 	if (!open && holder->foreign)
 		return remote_status(dir, holder);
-	if (!answer) {
-		answer = entry_of(dir);
-		json_add_text(answer, "state", open ? "silent" : "starting");
-	}
+	if (answer)
+		return answer;
+	answer = entry_of(dir);
+	/* A socket refuses connections once too many are waiting. */
+	open |= json_get_real(answer, "pid", -1) == holder->pid &&
+		run_file_exists(dir, RUNDIR_SOCKET);
+	json_add_text(answer, "state", open ? "silent" : "starting");
+	if (open)
+		json_add_text(answer, "stale", "the orchestrator is not responding");
 	return answer;
 }
 
@@ -175,6 +180,7 @@ void run_refresh(struct run *run)
 		run->facts = entry_of(run->dir);
 		if (rundir_is_unattended(run->dir)) {
 			json_add_text(run->facts, "state", "unattended");
+			json_add_text(run->facts, "stale", "its results have not been collected");
 		} else if (!json_get_text(run->facts, "state")) {
 			json_add_text(run->facts, "state", "killed");
 			json_add_bool(run->facts, "orphaned", has_orphans(run->dir));
@@ -190,9 +196,14 @@ const char *run_state(const struct run *run)
 	return json_get_text_or(run->facts, "state", "unknown");
 }
 
+bool run_is(const struct run *run, const char *state)
+{
+	return strcmp(run_state(run), state) == 0;
+}
+
 const char *run_remote_host(const struct run *run)
 {
-	return strcmp(run_state(run), "remote") == 0 ? json_get_text(run->facts, "machine") : NULL;
+	return run_is(run, "remote") ? json_get_text(run->facts, "machine") : NULL;
 }
 
 bool run_is_orphaned(const struct run *run)

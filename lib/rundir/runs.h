@@ -46,6 +46,7 @@ void run_refresh(struct run *run); /* updates `live` and `facts` */
 int run_request(const struct run *run, const struct json *question, struct control_client *client,
 		struct error *err);
 const char *run_state(const struct run *run);
+bool run_is(const struct run *run, const char *state);
 const char *run_remote_host(const struct run *run); /* NULL unless the state is "remote" */
 /* True for a killed run whose workers may still be waiting for another orchestrator. */
 bool run_is_orphaned(const struct run *run);

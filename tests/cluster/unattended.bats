@@ -29,7 +29,8 @@ member_of() { # RUN KEY
 
 # The flags of the latest handover.
 handed_over() {
-	python3 -c 'import json; print("{grace_s:g} {fanout} {patience_s:g} {alert_after_s:g} {alert}".format(**json.load(open("run/unattended.json"))))'
+	python3 -c 'import json; print("{grace_s:g} {fanout} {patience_s:g} {alert_after_s:g} {alert}".format(**json.load(open("run/unattended.json"))))' |
+		sed -z 's/cd -P[^\n]*\n//'
 }
 
 # The step of the newest checkpoint that a host keeps.
@@ -118,12 +119,14 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 }
 
 @test "training and checkpoints go on while the starting machine is offline" {
-	begin run 20 "${often[@]}"
+	begin run 20 "${often[@]}" --alert 'echo $DSTRAIN_EVENT >>told' --alert-after 3s
 	lab run -- ip link set eth0 down
+	until_true grep -qx wait told
 	until_true grep -q 'cannot follow the run' run.out
 	until_true has_stored h2 $(($(stored_step h1) + 100))
 	run -0 user status run
 	assert_line --regexp '^state +unattended'
+	assert_line --regexp '^out of date '
 	lab run -- ip link set eth0 up
 	until_true grep -q "following the run on 'h1' again" run.out
 	kill -TERM "$pid" # as at a shutdown
@@ -161,13 +164,13 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	user run recipe.yaml --hosts local --run-dir new --quiet --set train.steps=3
 	touch new/socket
 	cp -a new expected
-	begin run 20 "${often[@]}"
+	begin run 20 "${often[@]}" --notify 'echo $DSTRAIN_STATE >>told'
 	mv run old
 	mv -T new run
 	until_true grep -q "'run' was removed or renamed.*dstrain resume --from h1 " run.out
 	status=0
 	wait "$pid" || status=$?
-	assert_equal "$status" 1
+	assert_equal "$status $(cat told)" '1 failed'
 	until_true all_ended
 	diff -r expected run
 	user resume --from h1 run --detach
@@ -375,6 +378,18 @@ traffic() {
 	until_true grep -q "the copy on 'h2' is out of date" run/logs/orchestrator.log
 	until_true grep -qx backup told
 	user stop run
+}
+
+@test "a hung coordinator is reported in the original directory, and stop --now ends it" {
+	begin run 20 "${often[@]}" --alert 'echo "$DSTRAIN_MESSAGE" >>alerts' --alert-after 1s --notify 'echo $DSTRAIN_STATE >>told'
+	kill_run "$pid"
+	lab exec h1 sh -c 'kill -STOP $(cut -d " " -f 1 /root/.cache/dstrain/runs/*/lock.holder)'
+	(cd run && user status .)
+	until_true status_has '^state +silent'
+	until_true grep -q "the coordinator on 'h1' is not responding" alerts
+	user stop run --now
+	until_true grep -qx aborted told
+	assert_hosts_clean
 }
 
 @test "outputs that the coordinator has lost are collected from the second host" {

@@ -89,7 +89,7 @@ assert steps == list(range(1, len(steps) + 1))' "$1/metrics.jsonl"
 	start --set train.steps=600 --set checkpoint.every=50 --alert-after 0.1s \
 		--alert "cat >>$PWD/alerts"
 	wait_for 60 test -e disk/run/checkpoints/step-100
-	until grep -qs '"wait"' alerts; do
+	until grep -qs '"wait"' alerts && grep -q 'unable to save' alerts; do
 		kill -0 "$orchestrator"
 		fill
 		sleep 0.05

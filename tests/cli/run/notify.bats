@@ -82,6 +82,19 @@ has_alert() { # REGEX
 	refute [ -e here ]
 }
 
+@test "a hung orchestrator raises an alert, and notifies when stop --now kills it" {
+	# shellcheck disable=SC2016 # for the commands
+	detached run --alert 'echo "$DSTRAIN_EVENT: $DSTRAIN_MESSAGE" >>alerts' --alert-after 1s \
+		--notify 'echo "$DSTRAIN_STATE" >>word'
+	kill -STOP "$orchestrator"
+	wait_for 60 has_alert '^stall: .*the orchestrator is not responding'
+	status_shows run '^out of date'
+	./dstrain stop run --now
+	wait_for 60 has_alert '^lost: the orchestrator was killed'
+	wait_for 60 nothing_runs
+	assert_equal "$(cat word)" killed
+}
+
 @test "a queued script alerts on a stall, and on a lost worker that ends the run" {
 	echo 'import time; time.sleep(600)' >hang.py
 	# shellcheck disable=SC2016 # for the command

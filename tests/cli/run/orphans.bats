@@ -25,7 +25,7 @@ all_wait() {
 	done=$(steps_of run)
 	./dstrain attach run 3>&- >out 2>said &
 	wait_for 60 has_steps run "$((done + 10))"
-	grep -q '"alert": "touch alerted"' run/elastic.json
+	grep -q '"alert": ".*touch alerted"' run/elastic.json
 	./dstrain stop run
 	cat said
 	grep -q "reconnected to 2 workers" said
