@@ -161,47 +161,34 @@ static int logs_follow(struct sources *sources, const char *dir, struct error *e
 	return 0;
 }
 
-/* Returns the exit status. */
-static int print_logs(const struct run *run, const struct logs_flags *flags)
+static void sources_release(struct sources *sources)
 {
-	const char *only = flags->common.operand_count > 1 ? flags->common.operands[1] : NULL;
-	struct sources sources = { .terminal = isatty(STDOUT_FILENO) };
-	int status = EXIT_DONE;
-	struct error err;
-
-	if (find_sources(&sources, run->dir, only, &err) < 0)
-		status = EXIT_USAGE;
-	else if (flags->follow && logs_follow(&sources, run->dir, &err) < 0)
-		status = EXIT_FAILED;
-	if (status == EXIT_DONE)
-		print_new(&sources, true);
-	else
-		log_error("%s", err.text);
-	for (size_t i = 0; i < sources.count; i++) {
-		file_close(&sources.entries[i].fd);
-		buf_release(&sources.entries[i].line);
-		free(sources.entries[i].path);
-		free(sources.entries[i].prefix);
+	for (size_t i = 0; i < sources->count; i++) {
+		file_close(&sources->entries[i].fd);
+		buf_release(&sources->entries[i].line);
+		free(sources->entries[i].path);
+		free(sources->entries[i].prefix);
 	}
-	free(sources.entries);
-	return status;
+	free(sources->entries);
 }
 
 static int logs(const struct flags *common)
 {
 	const struct logs_flags *flags = FLAGS_AS(common, struct logs_flags);
 	SCOPED(run_release) struct run run = { 0 };
+	const char *only = common->operand_count > 1 ? common->operands[1] : NULL;
+	SCOPED(sources_release) struct sources sources = { .terminal = isatty(STDOUT_FILENO) };
 	struct error err;
-	int status;
 
 	if (flags->follow)
 		stop_install(false);
-	if (recover_find(&run, flags->common.operands[0], &err) < 0)
+	if (recover_find(&run, flags->common.operands[0], &err) < 0 ||
+	    find_sources(&sources, run.dir, only, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
-	status = print_logs(&run, flags);
-	if (status == EXIT_DONE && stop_signal())
-		status = 128 + stop_signal();
-	return status;
+	if (flags->follow && logs_follow(&sources, run.dir, &err) < 0)
+		return output_failure(EXIT_FAILED, &err);
+	print_new(&sources, true);
+	return stop_signal() ? 128 + stop_signal() : EXIT_DONE;
 }
 
 #define TO(field) offsetof(struct logs_flags, field)

@@ -44,27 +44,20 @@ static void ps_print_table(const struct run *runs, size_t count)
 	output_table(&table);
 }
 
-/* Takes ownership of the facts. */
-static void ps_print_json(struct run *runs, size_t count)
-{
-	struct json *object = json_object_new(), *list = json_add_array(object, "runs");
-
-	for (size_t i = 0; i < count; i++)
-		json_add(list, NULL, TAKE(runs[i].facts));
-	output_json(object);
-	json_free(object);
-}
-
 static int ps(const struct flags *flags)
 {
+	SCOPED_JSON struct json *json = json_object_new();
+	struct json *list = json_add_array(json, "runs");
 	struct run *runs;
 	struct error err;
 	size_t count;
 
 	if (runs_list(&runs, &count, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
+	for (size_t i = 0; i < count; i++)
+		json_add(list, NULL, json_clone(runs[i].facts));
 	if (flags->json)
-		ps_print_json(runs, count);
+		output_json(json);
 	else if (count)
 		ps_print_table(runs, count);
 	else

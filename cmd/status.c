@@ -153,17 +153,6 @@ static void log_remedy(const struct run *run)
 		 remedy);
 }
 
-static void status_add_row(struct table *table, const struct json *rank)
-{
-	uint64_t resident = json_get_count(rank, "resident_bytes", 0);
-
-	table_add(table, "%llu", json_get_count(rank, "rank", 0));
-	table_add(table, "%s", json_get_text(rank, "host"));
-	table_add(table, "%s", json_get_text(rank, "state"));
-	table_add(table, "%s ago", units_show_seconds(json_get_real(rank, "heard_s", 0)).text);
-	table_add(table, "%s", resident ? units_show_bytes((double)resident).text : "-");
-}
-
 static void print_ranks(const struct json *ranks)
 {
 	struct table table = { .align = "rllrr" };
@@ -172,8 +161,17 @@ static void print_ranks(const struct json *ranks)
 		return;
 	table_head(&table,
 		   (const char *const[]){ "rank", "host", "state", "last seen", "memory", NULL });
-	for (size_t i = 0; i < json_size(ranks); i++)
-		status_add_row(&table, json_at(ranks, i));
+	for (size_t i = 0; i < json_size(ranks); i++) {
+		const struct json *rank = json_at(ranks, i);
+		uint64_t resident = json_get_count(rank, "resident_bytes", 0);
+
+		table_add(&table, "%llu", json_get_count(rank, "rank", 0));
+		table_add(&table, "%s", json_get_text(rank, "host"));
+		table_add(&table, "%s", json_get_text(rank, "state"));
+		table_add(&table, "%s ago",
+			  units_show_seconds(json_get_real(rank, "heard_s", 0)).text);
+		table_add(&table, "%s", resident ? units_show_bytes((double)resident).text : "-");
+	}
 	printf("\n");
 	output_table(&table);
 }

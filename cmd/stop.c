@@ -30,38 +30,25 @@ struct stop_flags {
 	bool now;
 };
 
-/* Reports the end of a command, which has neither steps nor checkpoints. */
-static int report_command_end(const struct run *run, const struct stop_flags *flags, bool asked)
+static void log_outputs(const struct run *run)
 {
-	double ran = json_get_real(run->facts, "elapsed_s", 0);
-	bool as_asked = run_is(run, "stopped") || run_is(run, "done") ||
-			(run_is(run, "aborted") && (flags->now || ran == 0));
-	struct units_text time = units_show_seconds(ran);
 	SCOPED_FREE char *copy = safe_copy_show(run->facts);
 
-	if (asked && !as_asked) {
-		summary_log(run->facts);
-		return EXIT_FAILED;
-	}
-	if (asked && copy)
+	if (copy)
 		log_info("safe copy: %s", copy);
-	if (asked && run_file_exists(run->dir, RUNDIR_PARTIAL))
+	if (run_file_exists(run->dir, RUNDIR_PARTIAL))
 		log_warn("the files of interrupted saves are in '%s/" RUNDIR_PARTIAL
 			 "'; a resume does not use them",
 			 run->dir);
-	if (asked)
-		log_info("%s after %s", run_state(run), time.text);
-	else
-		log_info("'%s' has already ended: %s after %s", run->dir, run_state(run),
-			 time.text);
-	return EXIT_DONE;
 }
 
 /* Reports how the run ended. `asked`: it was active until now. */
 static int report_end(const struct run *run, const struct stop_flags *flags, bool asked)
 {
-	unsigned long long step = json_get_count(run->facts, "step", 0);
-	unsigned long long saved = json_get_count(run->facts, "checkpoint_step", 0);
+	bool is_script = json_get(run->facts, "command");
+	double reached = json_get_real(run->facts, is_script ? "elapsed_s" : "step", 0);
+	SCOPED_FREE char *when = is_script ? xstrdup(units_show_seconds(reached).text)
+					   : xasprintf("step %.0f", reached);
 
 	if (run_is(run, "killed")) {
 		SCOPED_FREE char *remedy = run_remedy(run);
@@ -71,25 +58,20 @@ static int report_end(const struct run *run, const struct stop_flags *flags, boo
 			  remedy);
 		return EXIT_FAILED;
 	}
-	if (json_get(run->facts, "command"))
-		return report_command_end(run, flags, asked);
 	if (!asked) {
-		log_info("'%s' has already ended: %s after step %llu", run->dir, run_state(run),
-			 step);
-		return EXIT_DONE;
+		log_info("'%s' has already ended: %s after %s", run->dir, run_state(run), when);
+	} else if (!run_is(run, "stopped") && !run_is(run, "done") &&
+		   !(run_is(run, "aborted") && (flags->now || reached == 0))) {
+		summary_log(run->facts);
+		return EXIT_FAILED;
+	} else if (is_script) {
+		log_outputs(run);
+		log_info("%s after %s", run_state(run), when);
+	} else {
+		log_info("%s after %s; the latest checkpoint is at step %llu", run_state(run), when,
+			 json_get_count(run->facts, "checkpoint_step", 0));
 	}
-	if (run_is(run, "stopped") || run_is(run, "done")) {
-		log_info("%s after step %llu; the latest checkpoint is at step %llu",
-			 run_state(run), step, saved);
-		return EXIT_DONE;
-	}
-	if (run_is(run, "aborted") && (flags->now || !step)) {
-		log_info("aborted after step %llu; the latest checkpoint is at step %llu", step,
-			 saved);
-		return EXIT_DONE;
-	}
-	summary_log(run->facts);
-	return EXIT_FAILED;
+	return EXIT_DONE;
 }
 
 static void show_saving(const struct json *saving)

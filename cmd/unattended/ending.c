@@ -277,12 +277,7 @@ int ending_report(struct ending *ending)
 	follow->again = continues(ending);
 	if (json_get_text(result, "error") &&
 	    (ending->is_repeated || json_has_text(result, "state", "lost")))
-		alert_raise(&(struct alerts){ .command = ending_command(flags->alert,
-									ending->record, "alert"),
-					      .name = json_get_text(ending->record, "name"),
-					      .run_dir = follow->rundir.path,
-					      .server = follow->server },
-			    ALERT_LOST, json_get_text(result, "error"));
+		alert_raise(ending->alerts, ALERT_LOST, json_get_text(result, "error"));
 	if (follow->again) {
 		if (json_get_text(result, "error"))
 			log_warn("%s", json_get_text(result, "error"));

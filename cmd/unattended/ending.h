@@ -36,6 +36,7 @@ struct ending {
 	const struct train_flags *flags;
 	const struct train *train; /* may be NULL */
 	const struct hosts *hosts;
+	struct alerts *alerts;
 	struct json *record;
 	uint64_t newest_step; /* of the hosts' checkpoints */
 	bool is_absent;	      /* no host has the run any more */

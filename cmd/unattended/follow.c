@@ -15,6 +15,7 @@
 #include "cmd/unattended/ending.h"
 #include "cmd/unattended/visit.h"
 #include "lib/base/error.h"
+#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/orchestrator/heartbeat.h"
@@ -311,11 +312,11 @@ static void kill_silent(struct follower *follower)
 		xasprintf("DSTRAIN_RUN=%s", json_get_text(follower->record, "mark"));
 
 	if (!json_get_bool(follower->stop, "now", false) || !is_silent(follower) ||
-	    clock_now() < follower->stop_time + STALE_S || follower->is_killed)
+	    clock_now() < follower->stop_time + STALE_S)
 		return;
 	log_warn("killing the coordinator, which is not responding");
-	follower->is_killed =
-		host_kill(follower->visit.session.ssh, mark, "", SILENT_S, IGNORE_ERROR) == 0;
+	host_kill(follower->visit.session.ssh, mark, "", SILENT_S, IGNORE_ERROR);
+	follower->is_killed = true;
 }
 
 static enum finding pull_round(struct follower *follower)
@@ -534,6 +535,8 @@ static int follow_leave(struct follower *follower, enum finding found)
 static int follow_open(struct follower *follower, struct error *err)
 {
 	static const size_t no_workers = 0;
+	const struct train_flags *flags = follower->flags;
+	struct alerts *alerts = &follower->alerts;
 	struct follow *follow = follower->follow;
 	const char *dir = follow->rundir.path;
 	SCOPED_FREE char *log = path_join(dir, RUNDIR_LOG),
@@ -546,16 +549,15 @@ static int follow_open(struct follower *follower, struct error *err)
 	terminal_unblock();
 	runs_enter(dir, NULL, err);
 	run_file_hosts(&follower->hosts, dir, RUNDIR_HOSTS, err); /* else SSH knows the names */
-	follower->on_end = ending_command(follower->flags->notify, follower->record, "notify");
-	follower->alerts =
-		(struct alerts){ ending_command(follower->flags->alert, follower->record, "alert"),
-				 follower->flags->alert_s > 0
-					 ? follower->flags->alert_s
-					 : json_get_real(follower->record, "alert_after_s", 0),
-				 json_get_text(follower->record, "name"), .run_dir = dir };
+	follower->on_end = ending_command(flags->notify, follower->record, "notify");
+	alerts->command = ending_command(flags->alert, follower->record, "alert");
+	alerts->after_s = flags->alert_s > 0 ? flags->alert_s
+					     : json_get_real(follower->record, "alert_after_s", 0);
+	alerts->name = json_get_text(follower->record, "name");
+	alerts->run_dir = dir;
 	if (!follow->server && (follow->server = control_server_open(dir, log, err)))
-		notify_watch(&follower->alerts, follower->on_end);
-	follower->alerts.server = follow->server;
+		notify_watch(alerts, follower->on_end);
+	alerts->server = follow->server;
 	follower->status_time = clock_wall();
 	control_handlers(follow->server,
 			 &(struct control_handlers){ report_status, request_stop, follower });
@@ -571,6 +573,7 @@ static int follow_finish(struct follower *follower, enum finding found, const st
 	struct ending ending = { .follow = follow,
 				 .flags = follower->flags,
 				 .train = train,
+				 .alerts = &follower->alerts,
 				 .hosts = &follower->hosts,
 				 .record = follower->record,
 				 .newest_step = follower->newest_step,

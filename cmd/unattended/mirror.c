@@ -494,7 +494,9 @@ static int begin_generation(const struct round *round, const char *begun, struct
 		output_file_put(&bytes, &round->generation.entries[i]);
 	}
 	keep_versions(root, STAGED, &kept);
-	return differs && file_write(path, buf_text(&bytes), bytes.length, err) < 0 ? -1 : differs;
+	if (differs && file_write(path, buf_text(&bytes), bytes.length, err) < 0)
+		return error_set_kind(err, ERROR_WRITE);
+	return differs;
 }
 
 static int send_want(struct round *round, const struct output_file *file, struct error *err)

@@ -103,14 +103,23 @@ int recover_run(struct rundir *out, const struct train_flags *flags, const char 
 		struct error *err)
 {
 	SCOPED(hosts_release) struct hosts hosts = { 0 };
-	struct visit visit = { 0 };
-	int status = flags->job.hosts ? network_flags_hosts(&hosts, flags->job.hosts, err) : 0;
+	SCOPED(visit_end) struct visit visit = { 0 };
 
-	if (status == 0 && (visit_begin(&visit, &hosts, flags->from, err) < 0 ||
-			    fetch_definition(&visit, out, flags, word, err) < 0))
-		status = -1;
-	visit_end(&visit);
-	return status;
+	if ((flags->job.hosts && network_flags_hosts(&hosts, flags->job.hosts, err) < 0) ||
+	    visit_begin(&visit, &hosts, flags->from, err) < 0)
+		return -1;
+	return fetch_definition(&visit, out, flags, word, err);
+}
+
+static void warn_of_secrets(const char *dir)
+{
+	SCOPED(settings_release) struct settings recipe = { 0 };
+	const struct setting *env =
+		run_file_recipe(&recipe, dir) ? settings_find(&recipe, "env") : NULL;
+
+	for (size_t i = 0; env && i < env->count; i++)
+		if (!strchr(env->values[i], '=') && !getenv(env->values[i]))
+			log_warn("'%s' is not set, so lost hosts cannot rejoin", env->values[i]);
 }
 
 int recover_find(struct run *out, const char *word, struct error *err)
@@ -123,6 +132,8 @@ int recover_find(struct run *out, const char *word, struct error *err)
 		log_info("collecting the results of '%s' from its hosts", out->name);
 		detach_start((char *[]){ program, command, quiet, out->dir, NULL });
 		run_refresh(out);
+		if (out->live && run_file_exists(out->dir, RUNDIR_ELASTIC))
+			warn_of_secrets(out->dir);
 	}
 	return 0;
 }

@@ -48,40 +48,30 @@ int control_client_open(struct control_client *client, const char *dir, const st
 	return status;
 }
 
-/* Returns 1 for a complete line, 0 for none. */
-static int take_line(struct control_client *client, struct json **out, struct error *err)
-{
-	char *end = client->in.length ? memchr(client->in.data, '\n', client->in.length) : NULL;
-	size_t length;
-
-	if (!end)
-		return 0;
-	length = (size_t)(end - client->in.data);
-	*out = json_parse(client->in.data, length, err);
-	buf_consume(&client->in, length + 1);
-	return *out ? 1 : -1;
-}
-
 int control_client_next(struct control_client *client, double deadline, struct json **out,
 			struct error *err)
 {
 	struct pollfd waits[] = { { .fd = client->fd, .events = POLLIN },
 				  { .fd = stop_fd(), .events = POLLIN } };
-	int status, ready;
-	long got;
+	struct buf *in = &client->in;
+	const char *end;
 
-	while ((status = take_line(client, out, err)) == 0) {
-		ready = poll(waits, ARRAY_SIZE(waits), clock_poll_ms(deadline));
+	while (!(end = memchr(buf_text(in), '\n', in->length))) {
+		int ready = poll(waits, ARRAY_SIZE(waits), clock_poll_ms(deadline));
+		long got;
+
 		if (ready == 0 || stop_signal())
 			return 0;
 		if (ready < 0) /* such as after a suspension */
 			continue;
-		got = sock_read(client->fd, buf_reserve(&client->in, READ_BYTES), READ_BYTES, err);
+		got = sock_read(client->fd, buf_reserve(in, READ_BYTES), READ_BYTES, err);
 		if (got < 0)
 			return -1;
-		client->in.length += (size_t)got;
+		in->length += (size_t)got;
 	}
-	return status;
+	*out = json_parse(in->data, (size_t)(end - in->data), err);
+	buf_consume(in, (size_t)(end - in->data) + 1);
+	return *out ? 1 : -1;
 }
 
 void control_client_close(struct control_client *client)

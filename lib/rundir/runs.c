@@ -64,7 +64,6 @@ static char *entry_path(const char *registry, const char *dir)
 
 int runs_enter(const char *dir, const struct json *result, struct error *err)
 {
-	static const char *const kept[] = { "state", "error" };
 	SCOPED_FREE char *registry = registry_dir(err), *real = realpath(dir, NULL);
 	SCOPED_FREE char *path = NULL;
 	SCOPED_JSON struct json *json = json_object_new();
@@ -79,9 +78,10 @@ int runs_enter(const char *dir, const struct json *result, struct error *err)
 	json_add_text(json, "machine", here.nodename);
 	json_add_count(json, "pid", (uint64_t)getpid());
 	json_add_real(json, "started", clock_wall());
-	for (size_t i = 0; result && i < ARRAY_SIZE(kept); i++)
-		if (json_get_text(result, kept[i]))
-			json_add_text(json, kept[i], json_get_text(result, kept[i]));
+	if (result) {
+		json_copy_member(json, result, "state");
+		json_copy_member(json, result, "error");
+	}
 	json_print(json, 2, &text);
 	return file_write_unsynced(path, text.data, text.length, err);
 }
@@ -96,30 +96,21 @@ static struct json *entry_of(const char *dir)
 	return json ? json : json_object_new();
 }
 
-/* Unix sockets do not cross machines. The pid is left out: here it would name another process. */
-static struct json *remote_status(const char *dir, const struct lock_holder *holder)
-{
-	SCOPED_JSON struct json *entry = entry_of(dir);
-	struct json *status = json_object_new();
-
-	json_add_text(status, "state", "remote");
-	json_add_text(status, "machine", holder->host);
-	if (json_get(entry, "started"))
-		json_add_real(status, "started", json_get_real(entry, "started", 0));
-	return status;
-}
-
 /* Status from the orchestrator, or only the state if it does not answer. */
 static struct json *ask_status(const char *dir, const struct lock_holder *holder)
 {
 	struct json *answer;
 	bool open = control_client_ask(dir, control_client_request("status"), ANSWER_S, &answer);
 
-	if (!open && holder->foreign)
-		return remote_status(dir, holder);
 	if (answer)
 		return answer;
 	answer = entry_of(dir);
+	if (!open && holder->foreign) { /* Unix sockets and pids do not cross machines */
+		json_remove(answer, "pid");
+		json_add_text(answer, "state", "remote");
+		json_add_text(answer, "machine", holder->host);
+		return answer;
+	}
 	/* A socket refuses connections once too many are waiting. */
 	open |= json_get_real(answer, "pid", -1) == holder->pid &&
 		run_file_exists(dir, RUNDIR_SOCKET);
@@ -358,15 +349,6 @@ static void warn_if_older(const char *dir, const char *word)
 			 dir, parent, word, newer);
 }
 
-/* A run of this machine hides those of the same name on other machines. */
-static bool has_local(const struct run *runs, size_t count, const char *name)
-{
-	for (size_t i = 0; i < count; i++)
-		if (strcmp(runs[i].name, name) == 0 && !run_remote_host(&runs[i]))
-			return true;
-	return false;
-}
-
 static int find_registered(struct run *out, const char *word, struct error *err)
 {
 	SCOPED_BUF struct buf places = { 0 };
@@ -374,11 +356,12 @@ static int find_registered(struct run *out, const char *word, struct error *err)
 	size_t count, found = 0, last = 0;
 	SCOPED_FREE const char **names = NULL;
 	const char *near;
-	bool local;
+	bool local = false; /* such a run hides those of the same name on other machines */
 
 	if (strchr(word, '/') || runs_list(&runs, &count, err) < 0)
 		return error_set(err, "'%s' is not a run directory: it has no recipe.yaml", word);
-	local = has_local(runs, count, word);
+	for (size_t i = 0; i < count; i++)
+		local |= strcmp(runs[i].name, word) == 0 && !run_remote_host(&runs[i]);
 	names = xcalloc(count, sizeof(*names));
 	for (size_t i = 0; i < count; i++) {
 		names[i] = runs[i].name;
@@ -402,27 +385,20 @@ static int find_registered(struct run *out, const char *word, struct error *err)
 	return found == 1 ? 0 : -1;
 }
 
-/* A directory that cannot be entered may well be a run, of another user. */
-static void explain_denial(const char *dir, struct error *err)
-{
-	SCOPED_FREE char *recipe = path_join(dir, RUNDIR_RECIPE);
-
-	if (access(recipe, F_OK) < 0 && errno == EACCES)
-		error_set(err, "cannot read '%s': %s; only its owner can use a run directory", dir,
-			  strerror(errno));
-}
-
 /* A run in ./runs comes before those of other directories. */
 static int find_by_name(struct run *out, const char *word, struct error *err)
 {
 	SCOPED_FREE char *here = path_join("runs", word);
 	bool is_here = !strchr(word, '/') && look_at(out, here);
+	const char *dir = strchr(word, '/') || file_exists(word) ? word : here;
+	SCOPED_FREE char *recipe = path_join(dir, RUNDIR_RECIPE);
 	int status = is_here ? 0 : find_registered(out, word, err);
 
 	if (status == 0)
 		warn_if_older(is_here ? here : out->dir, word);
-	else
-		explain_denial(strchr(word, '/') || file_exists(word) ? word : here, err);
+	else if (access(recipe, F_OK) < 0 && errno == EACCES) /* it may be another user's run */
+		error_set(err, "cannot read '%s': %s; only its owner can use a run directory", dir,
+			  strerror(errno));
 	return status;
 }
 
