@@ -290,33 +290,23 @@ static bool place(struct pool *pool)
 	return fits;
 }
 
-/* True if the job could have free slots, but would not finish sooner with them. */
-static bool is_content(const struct pool *pool, const struct schedule_env *env, size_t i)
-{
-	size_t used = 0;
-
-	for (size_t k = 0; k < pool->count; k++)
-		used += pool->slots[k];
-	return pool->slots[i] && pool->slots[i] < pool->jobs[i].most &&
-	       used < env->slots + env->lent;
-}
-
 static void explain(struct pool *pool, const struct schedule_env *env, size_t i)
 {
 	struct decision_job *out = &pool->decision->jobs[pool->members[i]];
 	const struct queue_job *job = job_of(pool->decision, pool->members[i]);
+	SCOPED_FREE char *reason = schedule_reason(pool->slots, env, i);
+	bool guesses = pool->slots[i] > job->least && !out->times.measured;
 	struct buf text = { 0 };
-	SCOPED_BUF struct buf troubles = { 0 };
-	bool guesses = pool->slots[i] > pool->jobs[i].least && !out->times.measured;
-	SCOPED_FREE char *reason =
-		guesses ? xasprintf("using idle slots") : schedule_reason(pool->slots, env, i);
+	size_t used = 0;
 
-	buf_addf(&text, "%s%s", reason,
-		 is_content(pool, env, i) ? "; more slots would not be faster" : "");
+	for (size_t k = 0; k < pool->count; k++)
+		used += pool->slots[k];
+	buf_addf(&text, "%s", guesses ? "using idle slots" : reason);
+	if (env->policy->stretch && pool->slots[i] && pool->slots[i] < pool->jobs[i].most &&
+	    used < env->slots + env->lent)
+		buf_addf(&text, "; more slots would not be faster");
 	if (decision_slots(pool->decision, pool->members[i]) < job->most && !job->held)
-		add_troubles(pool->decision, job, &troubles);
-	if (troubles.length)
-		buf_addf(&text, "; %s", buf_text(&troubles));
+		add_troubles(pool->decision, job, &text);
 	out->why = buf_take(&text);
 }
 
@@ -395,24 +385,14 @@ static void keep_fixed(struct queue_decision *decision, size_t *free)
 }
 
 /* Slots for our jobs. These keep what they have if others came later, but take nothing again. */
-static size_t usable_now(const struct queue_decision *decision, const struct machine *machine)
+static size_t usable_now(const struct machine *machine)
 {
-	size_t usable = machine_usable(machine), free = 0, has = 0;
-	size_t taken = machine->others + machine->claimed;
+	size_t usable = machine_usable(machine), has = numbers_min(machine->has, usable);
+	size_t taken = machine->yields ? machine->slots : machine->others + machine->claimed;
 
-	if ((!taken && !machine->yields) || !usable)
+	if (!taken || !usable)
 		return usable;
-	for (size_t i = 0; i < decision->count; i++) {
-		const struct queue_job *job = job_of(decision, i);
-
-		for (size_t k = 0; k < job->host_count; k++)
-			if (strcmp(job->hosts[k].machine, machine->name) == 0)
-				has += job->hosts[k].has;
-	}
-	if (machine->slots > taken && !machine->yields)
-		free = machine->slots - taken;
-	has = numbers_min(has, usable);
-	return free > has ? free : has;
+	return machine->slots > taken + has ? machine->slots - taken : has;
 }
 
 void decide(struct queue_decision *decision)
@@ -432,7 +412,7 @@ void decide(struct queue_decision *decision)
 	pool.env.jobs = pool.jobs;
 	for (size_t i = 0; i < machines; i++)
 		if (!entries[i].loaned || pool.env.policy->borrows)
-			pool.free[i] = pool.usable[i] = usable_now(decision, &entries[i]);
+			pool.free[i] = pool.usable[i] = usable_now(&entries[i]);
 	keep_fixed(decision, pool.free);
 	for (size_t label = 0; label < machines; label++) {
 		pool.count = pool.env.slots = pool.env.lent = 0;

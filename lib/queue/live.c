@@ -1,7 +1,6 @@
 /* The running jobs of a queue, as reported by their orchestrators. */
 #include "lib/queue/live.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -66,13 +65,9 @@ static void put_times(struct json *to, const char *key, const double *step_s, si
 {
 	struct json *times = json_add_object(to, key);
 
-	for (size_t i = 1; step_s && i <= most; i++) {
-		char ranks[24];
-
-		snprintf(ranks, sizeof(ranks), "%zu", i);
+	for (size_t i = 1; i <= most; i++)
 		if (step_s[i] > 0)
-			json_add_real(times, ranks, step_s[i]);
-	}
+			json_add_real(times, units_format("%zu", i).text, step_s[i]);
 }
 
 void live_put(const struct live *live, struct json *to)
@@ -107,17 +102,15 @@ static void take_times(struct step_times *out, const struct json *times)
 void live_take(struct live *live, const struct json *from)
 {
 	const struct json *plan = json_get(from, "planned_s");
-	struct step_times planned = { 0 };
+	SCOPED(step_times_release) struct step_times planned = { 0 };
 
 	take_times(&live->times, json_get(from, "step_s"));
 	take_times(&planned, plan);
 	if (planned.most && planned.most == json_size(plan)) { /* none is missing */
 		free(live->times.planned);
-		live->times.planned = planned.measured;
+		live->times.planned = TAKE(planned.measured);
 		live->times.planned_most = planned.most;
-		planned = (struct step_times){ 0 };
 	}
-	step_times_release(&planned);
 	live->step = json_get_count(from, "step", 0);
 	live->steps = json_get_count(from, "steps", 0);
 	live->first_batch = json_get_real(from, "first_batch", 0);
@@ -137,15 +130,11 @@ static struct json *ask(const struct queue_job *job, struct json *request, doubl
 	return reply;
 }
 
-/* True if the ranks that train now have at most the job's slots on each host. */
-static bool has_changed(const struct queue_job *job, const struct json *status)
+/* True if the ranks that train now have exactly the job's slots. */
+static bool has_changed(const struct queue_job *job, const struct json *hosts)
 {
-	const struct json *members = json_get(status, "members"), *hosts;
-	size_t count = json_size(members), total = 0;
+	size_t total = 0;
 
-	if (!count)
-		return false;
-	hosts = json_get(json_at(members, count - 1), "hosts");
 	for (size_t i = 0; i < json_size(hosts); i++) {
 		const char *name = json_get_text(json_at(hosts, i), "host");
 		size_t ranks = (size_t)json_get_count(json_at(hosts, i), "ranks", 0), has = 0;
@@ -158,15 +147,6 @@ static bool has_changed(const struct queue_job *job, const struct json *status)
 		total += ranks;
 	}
 	return total == queue_job_slots(job);
-}
-
-/* Ranks that train now, which are fewer than the job's slots after the loss of a host. */
-static size_t count_ranks(const struct queue_job *job, const struct json *status)
-{
-	const struct json *members = json_get(status, "members");
-	size_t count = json_size(members), slots = queue_job_slots(job);
-
-	return count ? (size_t)json_get_count(json_at(members, count - 1), "ranks", slots) : slots;
 }
 
 /* Measures the time of a step since the last change of ranks, without the first steps, and plans
@@ -223,7 +203,10 @@ static void take_batch(struct live *live, double batch)
 static void take_status(struct live *live, const struct queue_job *job, const struct json *status)
 {
 	uint64_t step = json_get_count(status, "step", 0);
-	size_t ranks = count_ranks(job, status);
+	const struct json *changes = json_get(status, "members");
+	const struct json *members = json_at(changes, json_size(changes) - 1);
+	/* After the loss of a host, the job has fewer ranks than slots. */
+	size_t ranks = (size_t)json_get_count(members, "ranks", queue_job_slots(job));
 
 	if (json_get(status, "rank_batch"))
 		take_batch(live, json_get_real(status, "rank_batch", 0) * (double)ranks);
@@ -232,7 +215,7 @@ static void take_status(struct live *live, const struct queue_job *job, const st
 	live->step = step ? step : live->step;
 	live->steps = json_get_count(status, "steps", live->steps);
 	live->trains |= step > 0 || json_get(status, "command");
-	if (!live_changes(live) || has_changed(job, status))
+	if (!live_changes(live) || has_changed(job, json_get(members, "hosts")))
 		live->resized = 0;
 	if (live->resized > 0 || !live->trains || live->starting > 0)
 		live->since = 0;
@@ -269,19 +252,15 @@ int live_stop(const struct queue_job *job)
 
 int live_resize(const struct queue_job *job, const char *hosts_path)
 {
-	struct json *question = control_client_request("resize"), *answer;
-	const char *kind;
-	int status = -1;
+	struct json *request = control_client_request("resize");
+	SCOPED_JSON struct json *reply = NULL;
 
-	json_add_text(question, "hosts", hosts_path);
-	answer = ask(job, question, RESIZE_S);
-	kind = json_get_text(answer, "kind");
-	if (kind)
-		status = strcmp(kind, "error") == 0;
-	if (status > 0)
-		log_info("job %u could not be resized: %s", job->id, json_get_text(answer, "text"));
-	json_free(answer);
-	return status;
+	json_add_text(request, "hosts", hosts_path);
+	reply = ask(job, request, RESIZE_S);
+	if (!json_has_text(reply, "kind", "error"))
+		return json_get_text(reply, "kind") ? 0 : -1;
+	log_info("job %u could not be resized: %s", job->id, json_get_text(reply, "text"));
+	return 1;
 }
 
 void lives_release(struct lives *lives)

@@ -64,63 +64,41 @@ static void network_release(struct network *network)
 
 static void add_ranks(struct network *network, size_t host, size_t count)
 {
-	network->host_of =
-		xrealloc(network->host_of, network->ranks + count + 1, sizeof(*network->host_of));
 	for (size_t i = 0; i < count; i++)
-		network->host_of[network->ranks++] = (int)host;
+		ARRAY_APPEND(network->host_of, network->ranks, (int)host);
 }
 
-/* Hosts of a job that a file with links has, too. */
-struct known_hosts {
-	const struct queue_host **hosts;
-	const char **names;
-	size_t count;
-};
-
-/* Adds those that the job has now, or others. Returns the number of those that the file lacks. */
-static size_t add_hosts(struct known_hosts *known, const struct queue_job *job,
-			const struct links *all, bool own)
-{
-	size_t missing = 0;
-
-	for (size_t i = 0; i < job->host_count; i++) {
-		const struct queue_host *host = &job->hosts[i];
-
-		if ((host->has > 0) != own || (!own && known->count >= HOSTS))
-			continue;
-		if (links_find(all, host->name) == all->hosts) {
-			missing++;
-			continue;
-		}
-		known->hosts[known->count] = host;
-		known->names[known->count++] = host->name;
-	}
-	return missing;
-}
-
-/* Leaves `out` without ranks unless the file has all hosts that the job has now, and two or more.
+/* Leaves `out` without ranks unless the file has all of the job's current hosts, and two or more.
  */
 static void read_links(struct network *out, const struct queue_job *job, const char *path)
 {
-	struct known_hosts known = { xcalloc(job->host_count, sizeof(*known.hosts)),
-				     xcalloc(job->host_count, sizeof(*known.names)), 0 };
+	SCOPED_FREE const struct queue_host **hosts = xcalloc(job->host_count, sizeof(*hosts));
+	SCOPED_FREE const char **names = xcalloc(job->host_count, sizeof(*names));
 	SCOPED(problems_release) struct problems problems = { 0 };
 	SCOPED(links_release) struct links all = { 0 };
+	size_t count = 0;
 
-	if (links_load(&all, NULL, path, NULL, &problems, IGNORE_ERROR) == 0 &&
-	    add_hosts(&known, job, &all, true) == 0)
-		add_hosts(&known, job, &all, false);
-	else
-		known.count = 0;
-	if (known.count > 1 &&
-	    links_select(&out->links, &all, known.names, known.count, IGNORE_ERROR) == 0) {
-		for (size_t i = 0; i < known.count; i++)
-			add_ranks(out, i, known.hosts[i]->has);
-		for (size_t i = 0; i < known.count; i++)
-			add_ranks(out, i, known.hosts[i]->slots - known.hosts[i]->has);
-	}
-	free(known.hosts);
-	free(known.names);
+	if (links_load(&all, NULL, path, NULL, &problems, IGNORE_ERROR) != 0)
+		return;
+	for (int in_use = 1; in_use >= 0; in_use--)
+		for (size_t i = 0; i < job->host_count && (in_use || count < HOSTS); i++) {
+			const struct queue_host *host = &job->hosts[i];
+			bool known = links_find(&all, host->name) < all.hosts;
+
+			if (host->has && !known)
+				return;
+			if (known && (host->has > 0) == in_use) {
+				hosts[count] = host;
+				names[count++] = host->name;
+			}
+		}
+	if (count < 2 || links_select(&out->links, &all, names, count, IGNORE_ERROR) != 0)
+		return;
+	for (size_t i = 0; i < count; i++)
+		add_ranks(out, i, hosts[i]->has);
+	for (size_t i = 0; i < count; i++)
+		if (hosts[i]->slots > hosts[i]->has)
+			add_ranks(out, i, hosts[i]->slots - hosts[i]->has);
 }
 
 /* Takes the file with links for most ranks: that of the recipe, that of the run, or one that

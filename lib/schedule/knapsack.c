@@ -105,10 +105,6 @@ void stretch_exactly(size_t *slots, const struct schedule_env *env, struct sched
 	SCOPED(knapsack_release) struct knapsack own = { 0 }, roaming = { 0 };
 	size_t count[2] = { 0 }, wanted[2] = { 0 }, given;
 
-	if (env->steady) {
-		stretch_greedily(slots, env, room);
-		return;
-	}
 	for (size_t i = 0; i < env->job_count; i++) {
 		if (!can_grow(env, slots, i))
 			continue;
@@ -118,7 +114,7 @@ void stretch_exactly(size_t *slots, const struct schedule_env *env, struct sched
 	room.own = numbers_min(room.own, room.all);
 	wanted[0] = numbers_min(wanted[0], room.own);
 	wanted[1] = numbers_min(wanted[1], room.all);
-	if (count[0] * wanted[0] + count[1] * wanted[1] > CELLS) {
+	if (env->steady || count[0] * wanted[0] + count[1] * wanted[1] > CELLS) {
 		stretch_greedily(slots, env, room);
 		return;
 	}

@@ -9,9 +9,7 @@
 
 const struct schedule_policy *order_policy(const struct schedule_env *env)
 {
-	return env->policy
-		       ? env->policy
-		       : (const struct schedule_policy *)(const void *)schedule_policies.entries[0];
+	return env->policy ? env->policy : (const void *)schedule_policies.entries[0];
 }
 
 double order_rank(const struct schedule_policy *policy, const struct schedule_job *job)

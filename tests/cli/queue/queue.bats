@@ -2,6 +2,7 @@
 # Many jobs on the same machines. With hosts: queue_hosts.bats
 # shellcheck disable=SC2154 # names of dstrain.bash
 
+load ../../support/lean
 load ../../support/queue
 
 @test "a narrow terminal shows the crontab entry on one line" {
@@ -99,7 +100,7 @@ is_measured() { # RANKS
 }
 
 @test "an elastic script takes a freed slot, and is timed by its samples" {
-	python3 -c 'import importlib.util as u; exit(not u.find_spec("torch"))' || skip "no PyTorch"
+	lean_torch
 	cat >train.py <<-EOF
 		import time, torch
 		torch.distributed.init_process_group("gloo")
@@ -113,13 +114,13 @@ is_measured() { # RANKS
 	EOF
 	add_gate
 	wait_for 20 are running
-	queue add --quiet --hosts local:2 --ranks 1..2 --duration 10h --run-dir out -- python3 train.py
+	queue add --quiet --hosts local:2 --ranks 1..2 --run-dir out -- /usr/bin/python3 train.py
 	wait_for 120 is_measured 1
 	touch go
 	wait_for 120 is_measured 2
-	assert_equal "$(./dstrain status out --json | json 'int(it["rank_batch"])')" 6
-	assert_equal "$(job_field 2 ranks)" 2
-	job_field 2 step_times
+	grep -q '"first_batch":6.0' state/dstrain/queue/view.json
+	# A step on two ranks counts twice.
+	assert_equal "$(json 'it["jobs"]["2"]["done"] > it["jobs"]["2"]["step"]' <state/dstrain/queue/view.json)" True
 	queue rm 2
 	wait_for 60 are 'done'
 }
