@@ -85,6 +85,8 @@ const struct schedule_policy *queue_serve_policy(const struct job_queue *queue)
 
 	if (file_read(&name, path, 1024, IGNORE_ERROR) < 0 && !file_exists(path))
 		return (const void *)schedule_policies.entries[0];
+	if (name.length)
+		name.data[strcspn(name.data, " \r\n")] = '\0';
 	return (const void *)registry_find(&schedule_policies, buf_text(&name));
 }
 

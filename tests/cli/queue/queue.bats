@@ -89,6 +89,8 @@ add_once() { # NAME
 	assert_equal "$(xargs <order)" "1 2 3"
 	wait_for 10 nothing_runs
 	assert_equal "$(queue policy --json | json 'it["policy"]')" aryl
+	echo sjf >state/dstrain/queue/policy
+	assert_equal "$(queue policy)" sjf
 	echo nonsense >state/dstrain/queue/policy
 	run -1 queue policy
 	assert_output --partial "names no policy"
