@@ -313,6 +313,26 @@ static void read_documents(struct reading *r, yaml_parser_t *parser, const char 
 	yaml_document_delete(&r->document);
 }
 
+/* The time of libyaml is quadratic in the depth of brackets, so this runs before it loads a text.
+ */
+static void check_depth(struct reading *r, yaml_parser_t *parser)
+{
+	yaml_event_t event;
+	int depth = 0;
+
+	while (!r->found.count && yaml_parser_parse(parser, &event) &&
+	       event.type != YAML_NO_EVENT) {
+		depth += event.type == YAML_SEQUENCE_START_EVENT ||
+			 event.type == YAML_MAPPING_START_EVENT;
+		depth -= event.type == YAML_SEQUENCE_END_EVENT ||
+			 event.type == YAML_MAPPING_END_EVENT;
+		if (depth > YAML_DEPTH + 1)
+			problems_add(&r->found, place_at(r, event.start_mark),
+				     "nested more than %d levels deep", YAML_DEPTH);
+		yaml_event_delete(&event);
+	}
+}
+
 static int yaml_read_all(struct reading *reading, const char *text, size_t length,
 			 struct problems *problems, struct error *err)
 {
@@ -320,12 +340,17 @@ static int yaml_read_all(struct reading *reading, const char *text, size_t lengt
 
 	if (length > YAML_BYTES)
 		return error_set(err, "'%s' is larger than %d bytes", reading->name, YAML_BYTES);
-	if (!yaml_parser_initialize(&parser))
-		return error_set(err, "out of memory");
-	yaml_parser_set_encoding(&parser, YAML_UTF8_ENCODING);
-	yaml_parser_set_input_string(&parser, (const unsigned char *)text, length);
-	read_documents(reading, &parser, text, length);
-	yaml_parser_delete(&parser);
+	for (int pass = 0; pass < 2 && !reading->found.count; pass++) {
+		if (!yaml_parser_initialize(&parser))
+			return error_set(err, "out of memory");
+		yaml_parser_set_encoding(&parser, YAML_UTF8_ENCODING);
+		yaml_parser_set_input_string(&parser, (const unsigned char *)text, length);
+		if (pass == 0)
+			check_depth(reading, &parser);
+		else
+			read_documents(reading, &parser, text, length);
+		yaml_parser_delete(&parser);
+	}
 	return problems_move(problems, &reading->found, reading->name, err);
 }
 

@@ -301,6 +301,15 @@ r.yaml: ok"
 	prlimit --cpu=20 "$DSTRAIN" check r.yaml >out
 }
 
+@test "deeply nested brackets are refused quickly" {
+	for start in 'a: ' $'a: 1\n---\n'; do
+		{ printf %s "$start"; head -c 200000 /dev/zero | tr '\0' '['; } >r.yaml
+		run prlimit --cpu=3 "$DSTRAIN" check r.yaml
+		assert_failure 2
+		assert_output --partial "nested more than 16 levels deep"
+	done
+}
+
 @test "a recipe that refers to itself or explodes is refused quickly" {
 	recipe <<<$'name: &a [*a]'
 	run timeout 5 "$DSTRAIN" check r.yaml
