@@ -158,8 +158,24 @@ static const struct output_file *find_counterpart(const struct output_files *sta
 	return NULL;
 }
 
+/* True if the program has ended after it completed the file and made a link, such as latest.pt. */
+static bool is_published(const struct output_save *save, const char *name)
+{
+	const struct output_file *part = output_files_find(save->state, name);
+
+	for (size_t i = 0; !save->runs && i < save->state->count; i++) {
+		const struct output_file *link = &save->state->entries[i];
+
+		if (link->flags & OUTPUT_INNER_LINK && link->modified_ns >= part->modified_ns &&
+		    output_same_directory(name, link->name))
+			return part->flags & OUTPUT_COMPLETE;
+	}
+	return false;
+}
+
 /* Returns 1 if the checkpoint of `part` has all files of its predecessor in `files`, 0 if not, and
- * -1 if it has no predecessor there. */
+ * -1 if it has no predecessor there. A short side file of a published checkpoint is flagged alone.
+ */
 static int compare_shape(const struct output_save *save, const struct output_files *files,
 			 const char *part, const struct output_number *own)
 {
@@ -171,8 +187,12 @@ static int compare_shape(const struct output_save *save, const struct output_fil
 		if (is_occasional(old) || !output_same_checkpoint(old->name, previous->name))
 			continue;
 		now = find_counterpart(save->state, old->name, part, own);
-		if (!now || has_shrunk(save, now, old))
+		if (now && !has_shrunk(save, now, old))
+			continue;
+		if (!now || own->is_directory || output_is_weighty(old) ||
+		    !is_published(save, part))
 			return 0;
+		output_files_find(save->state, now->name)->flags |= OUTPUT_DOUBTFUL;
 	}
 	return previous ? 1 : -1;
 }
@@ -234,6 +254,7 @@ static bool awaits_file(const struct output_save *save, const struct output_file
 
 void output_save_doubt(const struct output_save *save)
 {
+	bool was_saving = !save->is_over && output_save_newest(save->state, OUTPUT_WANTED);
 	const struct output_file *part;
 
 	doubt_broken(save);
@@ -244,6 +265,11 @@ void output_save_doubt(const struct output_save *save)
 			break;
 		doubt_with(save, part);
 	}
+	/* If no new checkpoint remains, new links would dangle. */
+	for (size_t i = 0; was_saving && !part && i < save->state->count; i++)
+		if (save->state->entries[i].flags & OUTPUT_INNER_LINK &&
+		    save->state->entries[i].flags & OUTPUT_WANTED)
+			save->state->entries[i].flags |= OUTPUT_DOUBTFUL;
 }
 
 /* The shards of ranks have the number 0 among them, unlike most numbered checkpoints. */

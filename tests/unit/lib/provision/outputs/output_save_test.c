@@ -11,7 +11,8 @@
 
 #define FILES SCOPED(output_files_release) struct output_files
 
-/* Each word is NAME@SECONDS, followed by "!" if the file is truncated, or "-" if it is short. */
+/* Each word is NAME@SECONDS, followed by "!" if the file is truncated, "-" if it is short,
+ * "+" if its format shows that it is complete, or ">" if it is a link. */
 static struct output_files parse(const char *words, uint32_t flags)
 {
 	SCOPED_FREE char *text = xstrdup(words);
@@ -29,6 +30,11 @@ static struct output_files parse(const char *words, uint32_t flags)
 		file.modified_ns = (uint64_t)(seconds * 1e9);
 		file.size = *end == '-' ? 5000 : 10000;
 		file.flags |= *end == '!' ? OUTPUT_TRUNCATED : 0;
+		file.flags |= *end == '+' ? OUTPUT_COMPLETE : 0;
+		if (*end == '>') {
+			file.flags |= OUTPUT_INNER_LINK;
+			file.size = 7;
+		}
 		output_files_add(&files, &file);
 	}
 	output_files_sort(&files);
@@ -65,6 +71,13 @@ static void an_interrupted_save_is_doubtful_as_a_whole(void **state)
 		  "step-2/a.bin step-2/b.bin" },
 		{ "ckpt-1/step1/m.pt@1 ckpt-1/s@2", "ckpt-2/step2/m.pt@3 ckpt-2/s@4", "" },
 		{ "epoch=1-loss=0.9.ckpt@1", "epoch=2-loss=0.75.ckpt@3", "" },
+		{ "1.pt@1 1.hyps@1", "best@3> 2.hyps@4- 2.pt@5+ latest@6>", "2.hyps" },
+		{ "1.pt@1 1.hyps@1", "2.pt@3+ best@4> 2.hyps@5-", "2.hyps" },
+		{ "1.pt@1 1.hyps@1", "best@3> 2.hyps@4- 2.pt@5+", "2.hyps 2.pt best" },
+		{ "1.pt@1 1.hyps@1", "2.hyps@4- 2.pt@5 latest@6>", "2.hyps 2.pt latest" },
+		{ "1.pt@1 1.pkl@1", "2.pkl@4- 2.pt@5+ latest@6>", "2.pkl 2.pt latest" },
+		{ "1.pt@1", "best@3> 2.pt@5!", "2.pt best" },
+		{ "1.pt@1", "2.pt@2+ best@3> 3.pt@4!", "3.pt" },
 		{ "", "m-1.pt@1 o-1.pt@2 m-2.pt@3", "m-2.pt" },
 		{ "", "m-1.pt@1 m-2.pt@3!", "m-2.pt" },
 		{ "", "checkpoint-5/m.pt@1", "checkpoint-5/m.pt" },
