@@ -1,5 +1,6 @@
 /* dstrain: the table of commands, and their dispatch. */
 #include <fcntl.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -108,6 +109,7 @@ int main(int argc, char **argv)
 
 	limit_reservations();
 	hold_streams();
+	unsetenv("DSTRAIN_PROGRAM"); /* a queue server outlives the script that started it */
 	terminal_protect();
 	json_start();
 	status = dispatch(argc, argv);

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -46,18 +47,14 @@ struct pipes {
 
 static const struct pipes no_pipes = { { -1, -1 }, { -1, -1 }, { -1, -1 }, { -1, -1 } };
 
-static void close_pair(int pair[2])
-{
-	for (int i = 0; i < 2; i++)
-		file_close(&pair[i]);
-}
-
 static void pipes_close(struct pipes *pipes)
 {
-	close_pair(pipes->in);
-	close_pair(pipes->out);
-	close_pair(pipes->err);
-	close_pair(pipes->failure);
+	for (int i = 0; i < 2; i++) {
+		file_close(&pipes->in[i]);
+		file_close(&pipes->out[i]);
+		file_close(&pipes->err[i]);
+		file_close(&pipes->failure[i]);
+	}
 }
 
 /* Call pipes_close even after a failure. */
@@ -118,6 +115,7 @@ struct program {
 	int failure;		  /* gets errno if it cannot start */
 	int guarded;		  /* delivers a byte once the guard runs; -1: no guard */
 	int umask;		  /* -1: ours */
+	const char *mark;	  /* as in struct process_joining */
 };
 
 /* Runs in the child, so only async-signal-safe calls. Descriptors are first copied above 3, as a
@@ -151,21 +149,24 @@ static void exec_program(const struct program *program, pid_t parent)
 	execve(program->path, program->argv, program->environment);
 out:
 	reason = errno;
-	while (write(failure, &reason, sizeof(reason)) < 0 && errno == EINTR)
-		;
+	TEMP_FAILURE_RETRY(write(failure, &reason, sizeof(reason)));
 	_exit(127);
 }
 
 /* The kernel kills a program whose parent dies, but nothing that it has started, such as what a
- * script runs. A shell in a session of its own waits for our death to do that. */
-static void guard_start(struct spawned *child)
+ * script runs. A shell in a session of its own waits for our death to do that. It finds
+ * descendants that have left the process group by their environment. */
+static void guard_start(struct spawned *child, const char *mark)
 {
-	SCOPED_FREE char *script = xasprintf("read -r _; kill -s KILL -- -%d", (int)child->pid);
+	SCOPED_FREE char *script = xasprintf(
+		"exec 2>&-; read -r _; kill -s KILL -- -%d; m='%s'; for _ in ${m:+1 2 3}; do "
+		"kill -s KILL $(grep -lsF $m /proc/[0-9]*/environ | cut -d/ -f3) || break; done",
+		(int)child->pid, mark ? mark : "");
 	char shell[] = "/bin/sh", flag[] = "-c";
 	char *argv[] = { shell, flag, script, NULL }, *environment[] = { NULL };
 	int life[2];
 
-	if (pipe2(life, O_CLOEXEC) == 0) {
+	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, life) == 0) {
 		child->guard = fork();
 		if (child->guard == 0) {
 			setsid();
@@ -183,9 +184,8 @@ static void guard_start(struct spawned *child)
 static void guard_end(struct spawned *child)
 {
 	if (child->guard > 0) {
-		kill(child->guard, SIGKILL);
-		while (waitpid(child->guard, NULL, 0) < 0 && errno == EINTR)
-			;
+		shutdown(child->life, SHUT_WR); /* unlike close, also if a fork has a copy */
+		TEMP_FAILURE_RETRY(waitpid(child->guard, NULL, 0));
 	}
 	child->guard = 0;
 	file_close(&child->life);
@@ -243,14 +243,11 @@ static bool spawned_is_stopped(const void *state)
 	const struct spawned *child = state;
 	SCOPED_FREE char *path = xasprintf("/proc/%d/stat", (int)child->pid);
 	SCOPED_BUF struct buf text = { 0 };
-	bool stopped = false;
+	const char *name_end = NULL;
 
-	if (!child->reaped && file_read(&text, path, PROC_BYTES, IGNORE_ERROR) == 0) {
-		const char *name_end = strrchr(buf_text(&text), ')');
-
-		stopped = name_end && strlen(name_end) > 2 && strchr("Tt", name_end[2]);
-	}
-	return stopped;
+	if (!child->reaped && file_read(&text, path, PROC_BYTES, IGNORE_ERROR) == 0)
+		name_end = strrchr(buf_text(&text), ')');
+	return name_end && strlen(name_end) > 2 && strchr("Tt", name_end[2]);
 }
 
 static void spawned_release(void *state)
@@ -275,23 +272,20 @@ static const struct process_ops spawned_ops = {
 static int exec_failure(int fd)
 {
 	int reason = 0;
-	ssize_t got;
+	ssize_t got = TEMP_FAILURE_RETRY(read(fd, &reason, sizeof(reason)));
 
-	do
-		got = read(fd, &reason, sizeof(reason));
-	while (got < 0 && errno == EINTR);
 	return got == sizeof(reason) ? reason : 0;
 }
 
 /* Returns a child of ours as a process without streams. */
-static struct process process_of(pid_t pid, bool guarded)
+static struct process process_of(pid_t pid, bool guarded, const char *mark)
 {
 	struct spawned *child = xcalloc(1, sizeof(*child));
 
 	child->pid = pid;
 	child->life = -1;
 	if (guarded)
-		guard_start(child);
+		guard_start(child, mark);
 	child->pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
 	return (struct process){ -1, -1, -1, &spawned_ops, child };
 }
@@ -310,7 +304,7 @@ static int spawn(struct process *out, struct pipes *pipes, struct program *progr
 		exec_program(program, parent);
 	if (pid < 0)
 		return error_set(err, "cannot start '%s': %s", program->argv[0], strerror(errno));
-	process = process_of(pid, program->guarded >= 0);
+	process = process_of(pid, program->guarded >= 0, program->mark);
 	if (program->guarded >= 0)
 		file_write_all(pipes->out[1], "", 1);
 	file_close(&pipes->in[0]);
@@ -416,6 +410,7 @@ int process_start_joining(struct process *out, const struct process_joining *joi
 				   .directory = joining->directory,
 				   .streams = { -1, STDERR_FILENO, STDERR_FILENO },
 				   .passed = joining->passed,
+				   .mark = joining->mark,
 				   .umask = file_user_umask() };
 	SCOPED(pipes_close) struct pipes pipes = no_pipes;
 	SCOPED(file_close) int nowhere = -1;
@@ -442,7 +437,7 @@ int process_adopt(struct process *out, int pid)
 	for (int i = 0; i < RLIM_NLIMITS; i++)
 		if (getrlimit((__rlimit_resource_t)i, &limit) == 0)
 			prlimit(pid, (__rlimit_resource_t)i, &limit, NULL);
-	*out = process_of(pid, true);
+	*out = process_of(pid, true, NULL);
 	return 0;
 }
 

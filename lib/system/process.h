@@ -51,6 +51,7 @@ struct process_joining {
 	int passed;		  /* the descriptor that it gets as number 3; -1: none */
 	const int *outputs;	  /* descriptors for its stdout and stderr instead; may be NULL */
 	bool quiet;		  /* its output is dropped instead */
+	const char *mark; /* a unique variable of `environment`: its heirs die too; may be NULL */
 };
 /* Like process_start, without streams. The calling thread must outlive the process. Everything in
  * its process group also dies with this process. */

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "lib/base/error.h"
+#include "lib/base/scoped.h"
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/local.h"
@@ -47,6 +48,24 @@ static int accept_own_user(int listener)
 	return socket;
 }
 
+/* True if a process of our user is connected to the port. PyTorch stays connected while it waits
+ * for a reply, and may use an IPv6 socket. */
+static bool has_own_client(uint16_t port)
+{
+	SCOPED_BUF struct buf table = { 0 };
+	unsigned remote, user;
+	char *rest;
+
+	if (file_read(&table, "/proc/net/tcp", SIZE_MAX / 2, IGNORE_ERROR) < 0 || !table.length)
+		return true;
+	file_read(&table, "/proc/net/tcp6", SIZE_MAX / 2, IGNORE_ERROR);
+	for (char *row = strtok_r(table.data, "\n", &rest); row; row = strtok_r(NULL, "\n", &rest))
+		if (sscanf(row, "%*s %*s %*[^:]:%x 01 %*s %*s %*s %u", &remote, &user) == 2 &&
+		    remote == port && user == geteuid())
+			return true;
+	return false;
+}
+
 int door_accept(struct door *door, int *socket, struct error *err)
 {
 	struct pollfd polled[] = { { .fd = door->listener, .events = POLLIN },
@@ -54,7 +73,11 @@ int door_accept(struct door *door, int *socket, struct error *err)
 				   { .fd = door->wake[0], .events = POLLIN } };
 
 	while ((*socket = accept_own_user(door->listener)) < 0 && !polled[2].revents) {
-		if (polled[1].revents)
+		int client = accept4(door->master, NULL, NULL, SOCK_CLOEXEC);
+		bool bypasses = client >= 0 && has_own_client(door->master_port);
+
+		file_close(&client);
+		if (bypasses)
 			return error_set(
 				err,
 				"the script connected to MASTER_PORT instead of dstrain's "

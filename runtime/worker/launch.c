@@ -282,6 +282,9 @@ static int start(struct launched *launched, struct error *err)
 		return -1;
 	if (interpreter_path(&environment, rank->env->job, err) < 0)
 		return -1;
+	words_add(&environment, "DSTRAIN_PROGRAM=%d-%u-%016" PRIx64, (int)getpid(), rank->rank,
+		  rank->env->plan->job);
+	program.mark = environment.values[environment.count - 1];
 	program.environment = environment.values;
 	if (stand_ins_make(&launched->stand_ins, argv, rank->env->job, err) < 0)
 		return -1;

@@ -263,3 +263,25 @@ assert not {"step", "loss", "checkpoint_step"} & set(r), r'
 	assert_failure 2
 	[ ! -e run ]
 }
+
+@test "a child in its own session ends with a stop, and with a killed worker" {
+	stubborn
+	begin_launched 1 -- sh -c 'setsid sh stubborn & wait'
+	./dstrain stop run
+	ended_with 143
+	wait_for 30 no_nap
+	rm -r run
+	begin_launched 1 -- sh -c 'setsid sh stubborn & wait'
+	kill -9 "$(worker_of 0)"
+	wait "$orchestrator" || true
+	wait_for 30 no_nap
+}
+
+@test "another user's connection to MASTER_PORT does not fail a script" {
+	[ "$EUID" = 0 ] || skip "needs another user: root (missing hardware)"
+	echo 'cat <"/dev/tcp/127.0.0.1/$MASTER_PORT"' >connect
+	./dstrain run --run-dir other -H local:1 -- sh -c 'setpriv --reuid nobody bash <connect'
+	run ./dstrain run --run-dir own -H local:1 -- bash connect
+	assert_failure
+	assert_output --partial "connected to MASTER_PORT"
+}
