@@ -61,6 +61,7 @@ static void add_owner(struct json *json, const struct owner *owner)
 
 	json_add_text(terms, "hours", owner->from == owner->until ? NULL : hours);
 	json_add_real(terms, "cpu", owner->cpu > 0 ? owner->cpu : NAN);
+	json_add_real(terms, "gpu", owner->gpu_bytes ? (double)owner->gpu_bytes : NAN);
 	json_add_real(terms, "idle", owner->idle_s);
 }
 

@@ -69,7 +69,7 @@ static void add_owned(struct scenario *scenario, const struct host *host)
 {
 	const struct owner *owner = &host->owner;
 
-	scenario->watched += owner->cpu > 0 || owner->idle_s > 0;
+	scenario->watched += owner->cpu > 0 || owner->gpu_bytes || owner->idle_s > 0;
 	if (owner->from == owner->until)
 		return;
 	ARRAY_APPEND(scenario->owned, scenario->env.owned_count,
@@ -343,8 +343,8 @@ static void explain_owners(const struct scenario *scenario, struct buf *out)
 			 hosts, hosts == 1 ? "" : "s", slots, hosts == 1 ? "is" : "are");
 	if (watched)
 		buf_addf(out,
-			 "owner.cpu and owner.idle are ignored on %zu host%s: the trace does not "
-			 "record owner activity\n",
+			 "owner.cpu, owner.gpu and owner.idle are ignored on %zu host%s: the "
+			 "trace does not record owner activity\n",
 			 watched, watched == 1 ? "" : "s");
 }
 

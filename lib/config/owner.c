@@ -3,7 +3,6 @@
 
 #include <math.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
@@ -57,39 +56,29 @@ void owner_print(const struct owner *owner, struct buf *out)
 			 owner->until / 60, owner->until % 60);
 	if (owner->cpu > 0)
 		buf_addf(out, "cpu: %.9g%%, ", owner->cpu * 100);
+	if (owner->gpu_bytes)
+		buf_addf(out, "gpu: %zu, ", owner->gpu_bytes);
 	buf_addf(out, "idle: %.9gs", owner->idle_s);
-}
-
-/* The text after `key`, up to the next comma; "" if there is none. */
-static void find(char *out, size_t size, const char *text, const char *key)
-{
-	const char *found = strstr(text, key);
-
-	found = found ? found + strlen(key) : "";
-	snprintf(out, size, "%.*s", (int)strcspn(found, ","), found);
 }
 
 struct owner owner_parse(const char *text)
 {
 	struct owner owner = { .given = true };
-	struct error ignored; /* the orchestrator has written it */
 	char value[32];
 
-	find(value, sizeof(value), text, "hours: ");
-	if (owner_read_hours(&owner, value, &ignored) < 0)
-		owner.from = owner.until = 0;
-	find(value, sizeof(value), text, "cpu: ");
-	(void)owner_read_cpu(&owner, value, &ignored);
-	find(value, sizeof(value), text, "idle: ");
-	if (units_seconds(&owner.idle_s, value, &ignored) < 0)
-		owner.idle_s = 0;
+	for (const char *at = text; *at; at++) {
+		if (sscanf(at, "hours: %31[^,]", value) == 1)
+			owner_read_hours(&owner, value, IGNORE_ERROR);
+		if (sscanf(at, "cpu: %31[^,]", value) == 1)
+			owner_read_cpu(&owner, value, IGNORE_ERROR);
+		sscanf(at, "gpu: %zu", &owner.gpu_bytes);
+		sscanf(at, "idle: %lf", &owner.idle_s);
+	}
 	return owner;
 }
 
 bool owner_allows(const struct owner *owner, int minute)
 {
-	if (owner->from == owner->until)
-		return true;
 	if (owner->from < owner->until)
 		return minute >= owner->from && minute < owner->until;
 	return minute >= owner->from || minute < owner->until;

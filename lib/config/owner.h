@@ -3,6 +3,7 @@
 #define DSTRAIN_LIB_CONFIG_OWNER_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct buf;
 struct error;
@@ -15,9 +16,10 @@ struct error;
 /* Zeroed: the machine has no owner. */
 struct owner {
 	bool given;
-	int from, until; /* minutes of the day between which others may use it; equal: always */
-	double cpu;	 /* owner's CPU use, in cores, that is tolerated; 0: no limit */
-	double idle_s;	 /* required time since the last terminal input; 0: none */
+	int from, until;  /* minutes of the day between which others may use it; equal: always */
+	double cpu;	  /* owner's CPU use, in cores, that is tolerated; 0: no limit */
+	double idle_s;	  /* required time since the last terminal input; 0: none */
+	size_t gpu_bytes; /* owner's GPU memory that is tolerated; 0: no limit */
 };
 
 /* The state of the machine, excluding low-priority processes. */

@@ -68,14 +68,13 @@ const char *owners_reason(const struct members *members, const struct hosts *tra
 bool owners_hold(const struct members *members, struct error *why)
 {
 	size_t slots = 0;
-	struct error all = *why, one, before;
+	struct error all = *why, one;
 
 	for (size_t i = 0; i < members->count; i++) {
 		const struct elastic_member *member = &members->entries[i];
 
-		before = all;
 		if (is_owned(member, &one))
-			error_set(&all, "%s; %s", before.text, one.text);
+			error_append(&all, "; %s", one.text);
 		else if (member->lost && !reconnect_done(member->lost))
 			continue;
 		slots += member->host.slots;

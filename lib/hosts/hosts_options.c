@@ -28,7 +28,7 @@ struct host_options {
 	char *proxy_jump, *proxy_command, *bind_address, *identity_agent, *control_path;
 	char *host_key_algorithms, *public_key_algorithms, *ssh_config_file;
 	struct opt_counts gpus;
-	size_t port, slots;
+	size_t port, slots, owner_gpu_bytes;
 	int host_key_check, address_family, client;
 	double connect_timeout_s, owner_idle_s, share;
 };
@@ -104,6 +104,8 @@ static const struct opt host_table[] = {
 	  "hours when jobs may run, such as 19:00-08:00" },
 	{ "owner.cpu", OPT_TEXT, AT(owner_cpu), "",
 	  "run jobs only while other programs use less CPU than this, such as 25%" },
+	{ "owner.gpu", OPT_BYTES, AT(owner_gpu_bytes), "0",
+	  "run jobs only while other programs use at most this much GPU memory, such as 200MiB" },
 	{ "owner.idle", OPT_SECONDS, AT(owner_idle_s), "0s",
 	  "required time without user input before jobs run" },
 	{ 0 },
@@ -324,11 +326,13 @@ static void read_owner(struct owner *owner, const struct host_options *options,
 {
 	const struct setting *hours = settings_find(given, "owner.hours");
 	const struct setting *cpu = settings_find(given, "owner.cpu");
+	const struct setting *gpu = settings_find(given, "owner.gpu");
 	struct error err;
 
-	owner->given =
-		hours || cpu || settings_find(given, "owner.idle") || settings_find(given, "owner");
+	owner->given = hours || cpu || gpu || settings_find(given, "owner.idle") ||
+		       settings_find(given, "owner");
 	owner->idle_s = options->owner_idle_s;
+	owner->gpu_bytes = gpu && !options->owner_gpu_bytes ? 1 : options->owner_gpu_bytes;
 	if (options->owner_hours && owner_read_hours(owner, options->owner_hours, &err) < 0)
 		problems_add(problems, hours->value_location, "owner.hours: %s", err.text);
 	if (options->owner_cpu && owner_read_cpu(owner, options->owner_cpu, &err) < 0)

@@ -5,15 +5,29 @@
 #include <stdbool.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/error.h"
 #include "lib/config/owner.h"
+#include "lib/system/child.h"
 
 struct control_plan;
 struct outbox;
+
+/* Queries of the GPUs in CUDA_VISIBLE_DEVICES. The shell ends with this process. */
+struct owner_gpu {
+	bool is_waiting; /* the run has no workers here */
+	struct child shell;
+	double asked;	  /* clock_now of the last query */
+	bool is_pending;  /* its reply has not arrived */
+	bool is_free;	  /* according to the last reply */
+	unsigned busy;	  /* consecutive replies that showed use, or failed */
+	struct error why; /* of the last such reply */
+};
 
 /* Zeroed: there is no owner. */
 struct owner_watch {
 	struct owner owner;
 	struct owner_load load;
+	struct owner_gpu gpu;
 	double looked;	/* clock_now of the last sample */
 	double used_s;	/* CPU time of other processes at that sample */
 	struct buf why; /* why the owner needs the machine; empty if it is free */

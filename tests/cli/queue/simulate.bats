@@ -124,7 +124,7 @@ setup() {
 		assert fifo["queued_s"]["mean"] * 2 == 18 * 3600, fifo
 		assert fifo["completion_s"]["p95"] == 18 * 3600 + 60010 and fifo["pauses"] == 1, fifo
 		assert "1 host with 2 slots is available only" in " ".join(found["assumed"]), found["assumed"]
-		assert "owner.cpu and owner.idle are ignored on 1 host" in " ".join(found["assumed"]), found["assumed"]
+		assert "owner.cpu, owner.gpu and owner.idle are ignored on 1 host" in " ".join(found["assumed"]), found["assumed"]
 	END
 	assert_success
 }

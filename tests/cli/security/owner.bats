@@ -65,3 +65,24 @@ trains_again() {
 	./dstrain queue rm 1 3>&-
 	wait_for 20 nothing_runs
 }
+
+@test "a run leaves GPUs that another program uses, and comes back" {
+	LD_LIBRARY_PATH=$("$REPO/tests/gpu/played")
+	export LD_LIBRARY_PATH GPU_NUMBER=2 HOME=$PWD PATH=$REPO/tests/gpu/bin:$PATH
+	printf 'hosts: {mine: {local: yes, slots: 2, gpus: [0, 1], owner: {gpu: 200MiB}}}\n' >given.yaml
+	./dstrain hosts show --hosts given.yaml >hosts.yaml
+	echo "2 1 C 900 python" >gpu-processes
+	DSTRAIN_SELF_TEST_TIMEOUT=0 ./dstrain run recipe.yaml --run-dir run --hosts hosts.yaml --ranks 1..2 \
+		"${endless[@]}" --set train.device=cuda --set fault.compute=200ms >out 2>said 3>&- &
+	orchestrator=$!
+	wait_for 300 has_steps run 2
+	printf '%s\n' "0 $(worker_of 0) C 900 dstrain" "1 1 C 900 python" >>gpu-processes
+	wait_for 300 waits_for_owner
+	wait_for 300 no_worker
+	: >gpu-processes
+	wait_for 300 trains_again
+	grep -q "'mine' is reserved for its local user: process 1 is using a GPU" said
+	grep '"members"' run/metrics.jsonl | tail -n 1 | grep -q '"repeated_steps":0'
+	./dstrain stop run
+	wait "$orchestrator" || [ $? = 143 ]
+}
