@@ -38,31 +38,32 @@ class Testbed:
         hosts = yaml.safe_load(pathlib.Path(self.hosts_file).read_text())["hosts"]
         self.addresses: dict[str, str] = {name: host["address"] for name, host in hosts.items()}
         self.on_client = [*self.lab, "run", "--"]
+        self._cluster = cluster.Cluster(name).load()
 
     def on_host(self, host: str) -> list[str]:
         return [*self.lab, "exec", host]
 
     def confine(self, host: str, group: pathlib.Path) -> None:
         """Moves a host's processes to a group of cpu_quota, which must outlive the lab."""
-        for pid in self._processes(host):
+        for pid in self.processes(host):
             with contextlib.suppress(ProcessLookupError):
                 group.write_text(str(pid))
 
-    def _processes(self, host: str) -> list[int]:
-        namespace = cluster.NETNS / cluster.Cluster(self.name).load().netns(host)
-        return list(processes.inside({processes.netns_id(namespace)}))
+    def processes(self, *hosts: str) -> list[int]:
+        paths = (cluster.NETNS / self._cluster.netns(host) for host in hosts)
+        return processes.inside(set(map(processes.netns_id, paths)))
 
     def memory_bytes(self, host: str) -> int:
         """Returns the anonymous and shared memory of a host's processes, without mapped files."""
         lines = []
-        for pid in self._processes(host):
+        for pid in self.processes(host):
             with contextlib.suppress(FileNotFoundError, ProcessLookupError):
                 lines += pathlib.Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
         kinds = ("Pss_Anon:", "Pss_Shmem:")
         return 1024 * sum(int(line.split()[1]) for line in lines if line.startswith(kinds))
 
     def crash(self, host: str) -> None:
-        for pid in self._processes(host):
+        for pid in self.processes(host):
             with contextlib.suppress(ProcessLookupError):  # it ended with another one
                 os.kill(pid, signal.SIGKILL)
 
