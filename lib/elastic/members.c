@@ -15,6 +15,7 @@
 #include "lib/config/opt.h"
 #include "lib/provision/provision.h"
 #include "lib/provision/reconnect.h"
+#include "lib/provision/upload/upload_sources.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -291,6 +292,8 @@ void members_choose(struct members *members, const struct hosts *next)
 {
 	size_t chosen = 0;
 
+	if (members->files->sources)
+		upload_sources_retain(members->files->sources, next);
 	for (size_t i = 0; i < members->count; i++) {
 		struct elastic_member *member = &members->entries[i];
 

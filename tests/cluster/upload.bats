@@ -132,6 +132,21 @@ send_program() {
 	[ $(($(bytes_sent) - before)) -lt $(($(wc -c <table.csv) * 12 / 10)) ]
 }
 
+@test "a host that a resize has removed no longer passes files on" {
+	send_program
+	use_table
+	(exec lab run -- "$DSTRAIN" run table.yaml -H h1 --ranks 1..3 --run-dir run --set plan.links=none \
+		--set train.steps=1000000 --set fault.compute=100ms >out 2>&1 3>&-) &
+	until_true grep members run/metrics.jsonl
+	user resize run -H h2
+	until_true grep 'members.*"h2"' run/metrics.jsonl
+	user resize run -H h2,h4,h5
+	until_true grep 'members.*"h4".*"h5"' run/metrics.jsonl
+	kill -INT $!
+	wait $! || true
+	assert_equal "$(grep 'received from h1' out | grep -o 'h.:' | sort -u)" h2:
+}
+
 @test "a host that reaches no other gets the file from the user's machine" {
 	send_program
 	make_file 2000000

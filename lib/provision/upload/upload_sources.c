@@ -103,3 +103,17 @@ void upload_sources_remove(struct upload_sources *sources, const struct host *ho
 	remove_host(sources, host);
 	pthread_mutex_unlock(&sources->lock);
 }
+
+void upload_sources_retain(struct upload_sources *sources, const struct hosts *hosts)
+{
+	pthread_mutex_lock(&sources->lock);
+	for (size_t i = sources->count; i-- > 0;) {
+		bool stays = false;
+
+		for (size_t k = 0; k < hosts->count; k++)
+			stays |= strcmp(hosts->entries[k].name, sources->hosts[i].name) == 0;
+		if (!stays)
+			sources->hosts[i] = sources->hosts[--sources->count];
+	}
+	pthread_mutex_unlock(&sources->lock);
+}

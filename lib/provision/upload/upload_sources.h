@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 struct host;
+struct hosts;
 struct upload_sources;
 
 struct upload_sources *upload_sources_new(void);
@@ -24,5 +25,7 @@ bool upload_sources_join(struct upload_sources *sources, const struct host *join
 void upload_sources_add(struct upload_sources *sources,
 			const struct host *host); /* borrows its strings */
 void upload_sources_remove(struct upload_sources *sources, const struct host *host);
+/* Removes all other sources: a run must not log in to a host that it has given up. */
+void upload_sources_retain(struct upload_sources *sources, const struct hosts *hosts);
 
 #endif
