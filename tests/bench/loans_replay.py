@@ -15,9 +15,9 @@ from pathlib import Path
 import yaml
 from loans_trace import DAY_S, LOANED, OWN, STEP_S, Job, Kind, hosts_on_loan
 from runs import DSTRAIN, ROOT, Record, records_of
-from testbed import Testbed
+from testbed import LAB, Testbed
 
-WATCH_S = 0.5
+WATCH_S, CHECK_S = 0.25, 1.0  # between checks of the loans, and of the jobs
 STOPPED = 143  # the exit status of a preempted run
 PROGRAMS = ROOT / "tests/bench/programs"
 RECIPES = {
@@ -53,8 +53,9 @@ class Replay:
         self.idle_processes = lab.processes(*LOANED)
 
     def dstrain(self, *words: str) -> str:
-        variables = {**os.environ, "XDG_STATE_HOME": str(self.directory / "state")}
-        command = [*self.lab.on_client, DSTRAIN, *words]
+        state = str(self.directory / "state")
+        variables = {**os.environ, "XDG_STATE_HOME": state, "LAB_NAME": self.lab.name}
+        command = [LAB, "run", "--", DSTRAIN, *words]  # --name would start Python each time
         done = subprocess.run(
             command, cwd=self.directory / "project", env=variables, capture_output=True, text=True
         )
@@ -132,7 +133,8 @@ class Replay:
                 command = Path(f"/proc/{pid}/cmdline").read_text().replace("\0", " ")
             except OSError:
                 continue
-            if command and pid not in self.idle_processes and not command.startswith("sshd"):
+            # The SSH server's own processes outlast a connection by an instant.
+            if command and pid not in self.idle_processes and not command.startswith("sshd:"):
                 self.violations.add(f"one of the reclaimed hosts {sorted(hosts)} runs {command}")
 
     def recorded_steps(self, number: int) -> list[int]:
@@ -175,7 +177,7 @@ class Replay:
             if self.policy != "fifo":
                 tasks.append(pool.submit(self.lend_and_reclaim))
             try:
-                while not self.over.wait(WATCH_S) and not self.watch() and time.time() < deadline:
+                while not self.over.wait(CHECK_S) and not self.watch() and time.time() < deadline:
                     if any(task.done() and task.exception() for task in tasks):
                         break
             finally:
