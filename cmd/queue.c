@@ -25,19 +25,28 @@
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 
-#define RECLAIM_S 300.0
+#define RECLAIM_S 300.0 /* the default of --timeout */
 
 static const char *const words[] = { "add",    "rm",   "pause",	  "resume", "top",
 				     "policy", "lend", "reclaim", "serve",  NULL };
 
-/* Words that change jobs, with their events in the journal. */
-static const struct change {
-	const char *word, *event, *said;
-} changes[] = {
-	{ "rm", "remove", "was removed from the queue; its run directory is kept" },
-	{ "pause", "pause", "is paused; continue it with `dstrain queue resume`" },
-	{ "resume", "resume", "is queued again" },
-	{ "top", "top", "was moved to the front of the queue" },
+static const struct subcommand {
+	const char *word;
+	size_t least, most; /* operands */
+	const char *usage;
+	const char *event, *said; /* if it changes jobs */
+} subcommands[] = {
+	{ "add", 1, SIZE_MAX, .usage = "needs a recipe, or a command after `--`" },
+	{ "rm", 1, SIZE_MAX, "needs a job ID", "remove",
+	  "was removed from the queue; its run directory is kept" },
+	{ "pause", 1, SIZE_MAX, "needs a job ID", "pause",
+	  "is paused; continue it with `dstrain queue resume`" },
+	{ "resume", 1, SIZE_MAX, "needs a job ID", "resume", "is queued again" },
+	{ "top", 1, SIZE_MAX, "needs a job ID", "top", "was moved to the front of the queue" },
+	{ "policy", 0, 1, .usage = "takes one name" },
+	{ "lend", 1, 1, .usage = "needs one hosts file, or a list such as a:4,b:4" },
+	{ "reclaim", 1, SIZE_MAX, .usage = "needs a number of hosts, or their names" },
+	{ "serve", 0, 0, .usage = "takes no arguments" },
 };
 
 /* Words of other queues. */
@@ -53,7 +62,8 @@ static const struct {
 	{ "retry", "dstrain queue resume" },   { "restart", "dstrain queue resume" },
 };
 
-static int check_change(const struct change *change, const struct queue_job *job, struct error *err)
+static int check_change(const struct subcommand *change, const struct queue_job *job,
+			struct error *err)
 {
 	if (job->state == QUEUE_DONE && strcmp(change->word, "rm") != 0)
 		return error_set(err, "job %u (%s) has already finished", job->id, job->name);
@@ -74,7 +84,7 @@ static int check_change(const struct change *change, const struct queue_job *job
 
 /* Skips the jobs of a range to which the change does not apply. */
 static int select_jobs(struct job_ids *ids, const struct job_queue *queue,
-		       const struct change *change, const struct queue_flags *flags,
+		       const struct subcommand *change, const struct queue_flags *flags,
 		       struct error *err)
 {
 	size_t kept = 0;
@@ -105,7 +115,7 @@ static void warn_blocked(struct job_queue *queue, const struct job_ids *ids)
 }
 
 /* Holds the journal's lock throughout, so that no selected job starts in between. */
-static int change_jobs(struct job_queue *queue, const struct change *change,
+static int change_jobs(struct job_queue *queue, const struct subcommand *change,
 		       const struct queue_flags *flags)
 {
 	SCOPED(job_ids_release) struct job_ids ids = { 0 };
@@ -165,10 +175,9 @@ static int run_policy(const struct job_queue *queue, const struct flags *flags)
 /* For the queue itself: the process of a job. It reads only the events of that job. */
 static int run_job_process(const struct queue_flags *flags)
 {
-	struct job_queue queue;
+	SCOPED(job_queue_release) struct job_queue queue = { 0 };
 	uint64_t id, start;
 	struct error err;
-	int status;
 
 	if (units_count(&id, flags->train.common.operands[1], &err) < 0 ||
 	    units_count(&start, flags->train.common.operands[2], &err) < 0)
@@ -176,9 +185,7 @@ static int run_job_process(const struct queue_flags *flags)
 	if (job_queue_open(&queue, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	queue.journal.only = (unsigned)id;
-	status = job_process_run(&queue, (unsigned)id, (unsigned)start);
-	job_queue_release(&queue);
-	return status;
+	return job_process_run(&queue, (unsigned)id, (unsigned)start);
 }
 
 static bool has_flags_of_add(const struct queue_flags *flags)
@@ -211,39 +218,23 @@ static int check_words(const struct queue_flags *flags, struct error *err)
 {
 	const char *word = flags->train.common.operand_count ? flags->train.common.operands[0] : "";
 	bool adds = strcmp(word, "add") == 0;
-	size_t i = 0;
+	size_t i = 0, count = flags->train.common.operand_count - 1;
 
 	if (!adds && has_flags_of_add(flags))
 		return error_set(err, "job flags such as --hosts and --set are only valid with "
 				      "`dstrain queue add`");
 	if (flags->train.allow_changes && strcmp(word, "resume") != 0)
 		return error_set(err, "--allow-changes is only valid with `dstrain queue resume`");
-	if (flags->timeout_s > 0 && strcmp(word, "reclaim") != 0)
+	if (flags->timeout_s != RECLAIM_S && strcmp(word, "reclaim") != 0)
 		return error_set(err, "--timeout is only valid with `dstrain queue reclaim`");
-	if (strcmp(word, "lend") == 0 && flags->train.common.operand_count != 2)
-		return error_set(
-			err,
-			"'dstrain queue lend' needs one hosts file, or a list such as a:4,b:4");
-	if (strcmp(word, "reclaim") == 0 && flags->train.common.operand_count == 1)
-		return error_set(err,
-				 "'dstrain queue reclaim' needs a number of hosts, or their names");
-	if (!*word || (strcmp(word, "job") == 0 && flags->train.common.operand_count == 3))
+	if (!*word || (strcmp(word, "job") == 0 && count == 2))
 		return 0;
-	while (words[i] && strcmp(words[i], word) != 0)
+	while (i < ARRAY_SIZE(subcommands) && strcmp(subcommands[i].word, word) != 0)
 		i++;
-	if (!words[i])
+	if (i == ARRAY_SIZE(subcommands))
 		return refuse_word(word, err);
-	if (strcmp(word, "policy") == 0)
-		return flags->train.common.operand_count <= 2
-			       ? 0
-			       : error_set(err, "'dstrain queue policy' takes one name");
-	if (strcmp(word, "serve") == 0)
-		return flags->train.common.operand_count == 1
-			       ? 0
-			       : error_set(err, "'dstrain queue serve' takes no arguments");
-	if (flags->train.common.operand_count == 1)
-		return error_set(err, "'dstrain queue %s' needs %s", word,
-				 adds ? "a recipe, or a command after `--`" : "a job ID");
+	if (count < subcommands[i].least || count > subcommands[i].most)
+		return error_set(err, "'dstrain queue %s' %s", word, subcommands[i].usage);
 	if (adds && flags->train.common.plain_count > 2)
 		return error_set(err, "only one recipe can be added at a time; to add a command, "
 				      "put it after `--`, as in `dstrain queue add -- ./eval.sh`");
@@ -254,9 +245,9 @@ static int run_word(struct job_queue *queue, const char *word, const struct queu
 {
 	struct error err;
 
-	for (size_t i = 0; i < ARRAY_SIZE(changes); i++)
-		if (strcmp(changes[i].word, word) == 0)
-			return change_jobs(queue, &changes[i], flags);
+	for (size_t i = 0; i < ARRAY_SIZE(subcommands); i++)
+		if (subcommands[i].event && strcmp(subcommands[i].word, word) == 0)
+			return change_jobs(queue, &subcommands[i], flags);
 	if (strcmp(word, "add") == 0)
 		return queue_add_job(queue, flags);
 	if (strcmp(word, "policy") == 0)
@@ -268,8 +259,7 @@ static int run_word(struct job_queue *queue, const char *word, const struct queu
 	if (strcmp(word, "lend") == 0)
 		return queue_lend(queue, &flags->train.common);
 	if (strcmp(word, "reclaim") == 0)
-		return queue_reclaim(queue, &flags->train.common,
-				     flags->timeout_s > 0 ? flags->timeout_s : RECLAIM_S);
+		return queue_reclaim(queue, &flags->train.common, flags->timeout_s);
 	return strcmp(word, "serve") == 0 ? queue_serve(queue)
 					  : queue_list(queue, &flags->train.common);
 }
@@ -330,8 +320,7 @@ static const struct flag queue_flag_table[] = {
 	    .min = 0, .max = 1e6 },
 	  "COUNT" },
 	{ { "no-loans", OPT_BOOL, TO(no_loans), "no", "never run the job on loaned hosts" } },
-	{ { "timeout", OPT_SECONDS, TO(timeout_s), "0s",
-	    "time that reclaim waits for the hosts (default: 5m)" },
+	{ { "timeout", OPT_SECONDS, TO(timeout_s), "5m", "time that reclaim waits for the hosts" },
 	  "TIME" },
 	{ FLAG_JSON },
 	{ { 0 } },

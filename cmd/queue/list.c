@@ -24,8 +24,6 @@
 
 #define SHOWN_S 86400.0 /* jobs that are over are listed for a day */
 
-enum { TEXT = 32 };
-
 static const char *state_of(const struct queue_job *job, const struct json *view)
 {
 	switch (job->state) {
@@ -89,18 +87,19 @@ static char *why_of(const struct job_queue *queue, const struct queue_job *job,
 }
 
 /* "14:05", with the day if it is not today. */
-static void show_end(char out[TEXT], double wall_s)
+static struct units_text show_end(double wall_s)
 {
 	time_t at = (time_t)wall_s, now = (time_t)clock_wall();
 	struct tm then, today;
+	struct units_text out = units_format("-");
 
-	snprintf(out, TEXT, "-");
 	if (wall_s > 0 && localtime_r(&at, &then) && localtime_r(&now, &today))
-		strftime(out, TEXT,
+		strftime(out.text, sizeof(out.text),
 			 then.tm_yday == today.tm_yday && then.tm_year == today.tm_year
 				 ? "%H:%M"
 				 : "%b %e %H:%M",
 			 &then);
+	return out;
 }
 
 static struct units_text show_seconds(double seconds)
@@ -139,12 +138,9 @@ static void add_chain(struct table *table, const struct queue_job *job)
 static void add_row(struct table *table, const struct job_queue *queue, const struct queue_job *job,
 		    const struct json *view, bool chained)
 {
-	struct units_text had = show_seconds(queue_job_service_s(job));
-	struct units_text left = show_seconds(left_s(job, view));
-	char ends[TEXT], *why = why_of(queue, job, view);
+	SCOPED_FREE char *why = why_of(queue, job, view);
 	double end = queue_job_is_over(job) ? job->changed : json_get_real(view, "ends", 0);
 
-	show_end(ends, end);
 	table_add(table, "%u", job->id);
 	table_add(table, "%s", job->name);
 	table_add(table, "%s", state_of(job, view));
@@ -152,13 +148,12 @@ static void add_row(struct table *table, const struct job_queue *queue, const st
 		table_add(table, "-");
 	else
 		table_add(table, "%zu of %zu", queue_job_slots(job), job->most);
-	table_add(table, "%s", had.text);
-	table_add(table, "%s", left.text);
-	table_add(table, "%s", ends);
+	table_add(table, "%s", show_seconds(queue_job_service_s(job)).text);
+	table_add(table, "%s", show_seconds(left_s(job, view)).text);
+	table_add(table, "%s", show_end(end).text);
 	if (chained)
 		add_chain(table, job);
 	table_add(table, "%s", why);
-	free(why);
 }
 
 static const struct json *view_of(const struct json *views, const struct queue_job *job)
@@ -244,7 +239,7 @@ static struct json *job_json(const struct job_queue *queue, const struct queue_j
 	return json;
 }
 
-static void add_loan(struct json *json, const struct job_queue *queue,
+static void add_loan(struct json *json, struct table *table, const struct job_queue *queue,
 		     const struct reclaim_host *priced)
 {
 	const struct queue_loan *loan = queue_loan_of(queue, priced->machine);
@@ -271,76 +266,51 @@ static void add_loan(struct json *json, const struct job_queue *queue,
 	json_add(json, "jobs", jobs);
 	json_add_real(json, "cost", priced->cost);
 	json_add_text(json, "effect", used ? buf_text(&effect) : "affects no job");
+	table_add_pair(table, loan->name, "%s", json_get_text(json, "state"));
+	table_add(table, "%zu of %zu", used, loan->slots);
+	table_add(table, "%.2f", priced->cost);
+	table_add(table, "%s", json_get_text(json, "effect"));
 }
 
-static struct json *loans_json(const struct job_queue *queue)
+static void add_loans(struct json *list, struct table *table, const struct job_queue *queue)
 {
 	SCOPED_FREE struct reclaim_host *hosts = NULL;
-	struct json *list = json_array_new();
 	size_t count = 0;
 
-	for (size_t i = 0; i < queue->loan_count; i++)
-		if (queue->loans[i].state != LOAN_RETURNED)
-			ARRAY_APPEND(hosts, count,
-				     (struct reclaim_host){ queue->loans[i].machine,
-							    .chosen = queue->loans[i].state ==
-								      LOAN_RECLAIMING });
-	reclaim_choose(queue, hosts, count, 0);
-	for (size_t i = 0; i < count; i++)
-		add_loan(json_add_object(list, NULL), queue, &hosts[i]);
-	return list;
-}
+	for (size_t i = 0; i < queue->loan_count; i++) {
+		const struct queue_loan *loan = &queue->loans[i];
+		struct reclaim_host host = { loan->machine, .chosen = loan->state != LOAN_LENT };
 
-static void print_loans(const struct job_queue *queue)
-{
-	SCOPED_JSON struct json *loans = loans_json(queue);
-	struct table table = { .align = "llrrl" };
-
-	if (!json_size(loans))
-		return;
-	table_head(&table,
-		   (const char *const[]){ "on loan", "state", "slots", "cost", "a reclaim", NULL });
-	for (size_t i = 0; i < json_size(loans); i++) {
-		const struct json *loan = json_at(loans, i);
-
-		table_add_pair(&table, json_get_text(loan, "host"), "%s",
-			       json_get_text(loan, "state"));
-		table_add(&table, "%llu of %llu", json_get_count(loan, "used", 0),
-			  json_get_count(loan, "slots", 0));
-		table_add(&table, "%.2f", json_get_real(loan, "cost", 0));
-		table_add(&table, "%s", json_get_text(loan, "effect"));
+		if (loan->state != LOAN_RETURNED)
+			ARRAY_APPEND(hosts, count, host);
 	}
-	putchar('\n');
-	output_table(&table);
+	reclaim_choose(queue, hosts, count, 0);
+	table_head(table,
+		   (const char *const[]){ "on loan", "state", "slots", "cost", "a reclaim", NULL });
+	for (size_t i = 0; i < count; i++)
+		add_loan(json_add_object(list, NULL), table, queue, &hosts[i]);
 }
 
-static void print_json(const struct job_queue *queue, const struct json *views)
+int queue_list(const struct job_queue *queue, const struct flags *flags)
 {
-	struct json *json = json_object_new(), *jobs = json_add_array(json, "jobs");
+	SCOPED_JSON struct json *views = queue_serve_view(queue), *json = json_object_new();
+	SCOPED(table_release) struct table loans = { .align = "llrrl" };
+	struct json *jobs = json_add_array(json, "jobs");
 
 	for (size_t i = 0; i < queue->count; i++)
 		if (is_listed(&queue->jobs[i]))
 			json_add(jobs, NULL,
 				 job_json(queue, &queue->jobs[i], view_of(views, &queue->jobs[i])));
-	json_add(json, "loans", loans_json(queue));
-	output_json(json);
-	json_free(json);
-}
-
-int queue_list(const struct job_queue *queue, const struct flags *flags)
-{
-	SCOPED_JSON struct json *views = queue_serve_view(queue);
-	size_t listed = 0;
-
-	for (size_t i = 0; i < queue->count; i++)
-		listed += is_listed(&queue->jobs[i]);
+	add_loans(json_add_array(json, "loans"), &loans, queue);
 	if (flags->json)
-		print_json(queue, views);
-	else if (listed)
+		output_json(json);
+	else if (json_size(jobs))
 		print_table(queue, views);
 	else
 		log_info("the queue is empty; add a job with `dstrain queue add RECIPE`");
-	if (!flags->json)
-		print_loans(queue);
+	if (!flags->json && json_size(json_get(json, "loans"))) {
+		putchar('\n');
+		output_table(&loans);
+	}
 	return EXIT_DONE;
 }

@@ -57,6 +57,7 @@ struct server {
 	struct lives lives;
 	struct lock *lock;
 	int watch;
+	struct dispatch_env env;
 	char *view; /* as last written; NULL: not yet */
 };
 
@@ -93,12 +94,11 @@ const struct schedule_policy *queue_serve_policy(const struct job_queue *queue)
 /* Ends the attempts of jobs whose process is gone, as after a reboot. */
 static void find_interrupted(struct server *server)
 {
-	const struct dispatch_env env = { server->queue, &server->lives };
-
 	for (size_t i = 0; i < server->queue->count; i++) {
 		const struct queue_job *job = &server->queue->jobs[i];
 
-		if (!dispatch_is_alive(&env, job) && (job->state == QUEUE_RUNNING || job->stops))
+		if (!dispatch_is_alive(&server->env, job) &&
+		    (job->state == QUEUE_RUNNING || job->stops))
 			job_process_recover(server->queue, job->id);
 	}
 	job_queue_read(server->queue, IGNORE_ERROR);
@@ -158,24 +158,6 @@ static double idle_s(struct server *server)
 	return wait_s;
 }
 
-/* True if a new server has had no reply yet from a machine on which the job runs. */
-static bool runs_on_unknown(const struct server *server, const struct queue_job *job)
-{
-	for (size_t i = 0; i < job->host_count; i++) {
-		const struct machine *machine =
-			machines_find(&server->machines, job->hosts[i].machine);
-
-		if (job->hosts[i].has && machine && machine->asked == 0)
-			return true;
-	}
-	return false;
-}
-
-static bool is_reclaimed(const struct server *server, const struct queue_host *host)
-{
-	return host->has && machines_find(&server->machines, host->machine)->reclaimed;
-}
-
 /* Takes the reclaimed hosts from a job that the decision has left alone, so that the lender never
  * waits for other jobs. The job pauses if too few slots remain. */
 static void vacate(const struct server *server, struct queue_decision *decision, size_t i)
@@ -184,7 +166,8 @@ static void vacate(const struct server *server, struct queue_decision *decision,
 	struct decision_job *out = &decision->jobs[i];
 
 	for (size_t k = 0; !job->stops && k < job->host_count; k++) {
-		if (!is_reclaimed(server, &job->hosts[k]))
+		if (!job->hosts[k].has ||
+		    !machines_find(&server->machines, job->hosts[k].machine)->reclaimed)
 			continue;
 		out->slots[k] = 0;
 		out->fixed = false;
@@ -200,14 +183,19 @@ static bool is_fixed(struct server *server, const struct queue_job *job, double 
 {
 	const struct live *live = lives_get(&server->lives, job->id);
 
-	for (size_t i = 0; i < job->host_count; i++)
-		if (is_reclaimed(server, &job->hosts[i]))
+	for (size_t i = 0; i < job->host_count; i++) {
+		const struct machine *machine =
+			machines_find(&server->machines, job->hosts[i].machine);
+
+		/* A new server has had no reply yet. */
+		if (job->hosts[i].has && (machine->reclaimed || machine->asked == 0))
 			return true;
+	}
 	if (!queue_job_slots(job))
 		return !queue_job_is_ready(job, now) || is_asking(server, job) ||
 		       leftovers_may_run(&server->machines, job, NULL);
 	return queue_job_command(job) || job->stops || queue_job_is_over(job) || !live->trains ||
-	       live_changes(live) || runs_on_unknown(server, job);
+	       live_changes(live);
 }
 
 /* Mean duration of the jobs that are known. */
@@ -334,19 +322,18 @@ static void show(struct server *server, const struct queue_decision *decision)
 /* Performs one iteration of the server. */
 static void serve_turn(struct server *server)
 {
-	const struct dispatch_env env = { server->queue, &server->lives };
 	struct queue_decision decision;
 
 	find_interrupted(server);
 	stop_paused(server);
-	dispatch_stop(&env);
+	dispatch_stop(&server->env);
 	machines_update(&server->machines, server->queue);
 	machines_take(&server->machines);
 	lives_poll(&server->lives, server->queue);
 	claims_take_turns(&server->machines, server->queue, clock_now());
 	decision = decide_all(server);
 	claims_update(&server->machines, &decision, clock_now());
-	dispatch(&env, &decision);
+	dispatch(&server->env, &decision);
 	machines_query(&server->machines, server->queue);
 	show(server, &decision);
 	decision_release(&decision);
@@ -415,8 +402,7 @@ static void resend_resizes(struct server *server)
 		for (size_t k = 0; k < job->host_count; k++)
 			left |= job->hosts[k].loaned && job->hosts[k].used && !job->hosts[k].has;
 		if (left && job->state == QUEUE_RUNNING && !job->stops)
-			dispatch_resize(&(struct dispatch_env){ server->queue, &server->lives },
-					job);
+			dispatch_resize(&server->env, job);
 	}
 }
 
@@ -434,7 +420,7 @@ static int watch_journal(const struct job_queue *queue)
 int queue_serve(struct job_queue *queue)
 {
 	SCOPED_FREE char *lock = path_join(queue->journal.dir, LOCK_FILE);
-	struct server server = { .queue = queue, .watch = -1 };
+	struct server server = { .queue = queue, .watch = -1, .env = { queue, &server.lives } };
 	struct error err;
 	int watchdog = spawn_watchdog();
 

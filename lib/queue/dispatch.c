@@ -183,16 +183,6 @@ void dispatch_resize(const struct dispatch_env *env, const struct queue_job *job
 		job_queue_note(env->queue, "yield", job->id, "moving to other hosts", &err);
 }
 
-static void dispatch_yield(const struct dispatch_env *env, const struct queue_decision *decision,
-			   size_t i)
-{
-	struct json *event = new_event(decision, i, "yield");
-	struct queue_job *job = note(env, i, event);
-
-	if (job)
-		log_info("job %u, %s: pausing: %s", job->id, job->name, job->why ? job->why : "");
-}
-
 bool dispatch_is_alive(const struct dispatch_env *env, const struct queue_job *job)
 {
 	struct live *live = lives_get(env->lives, job->id);
@@ -318,7 +308,8 @@ void dispatch(const struct dispatch_env *env, const struct queue_decision *decis
 			else if (slots && json_get_bool(job->facts, "elastic", false))
 				dispatch_resize(env,
 						note(env, i, new_event(decision, i, "resize")));
-			else
-				dispatch_yield(env, decision, i);
+			else if ((job = note(env, i, new_event(decision, i, "yield"))))
+				log_info("job %u, %s: pausing: %s", job->id, job->name,
+					 job->why ? job->why : "");
 		}
 }

@@ -12,6 +12,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/base/units.h"
 #include "lib/base/utf8.h"
 #include "lib/hosts/ssh_config.h"
 #include "lib/protocol/control.h"
@@ -191,12 +192,9 @@ static struct json *make_attempt(const struct job_queue *queue, const struct que
 	event = journal_event("end", job->id);
 	json_add_count(event, "attempt", job->starts);
 	json_add_count(event, "status", (uint64_t)end.code);
-	if (why && !*why) {
-		free(why);
-		why = xasprintf("exit status %d", end.code);
-	}
 	if (why)
-		json_add_text(event, "why", why);
+		json_add_text(event, "why",
+			      *why ? why : units_format("exit status %d", end.code).text);
 	if (!end.exited && job_run_has_orphans(job))
 		json_add_bool(event, "orphans", true);
 	return event;

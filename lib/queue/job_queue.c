@@ -29,11 +29,6 @@ enum {
 	STOPPED = 143,
 };
 
-struct event {
-	const char *name;
-	void (*apply)(struct queue_job *job, const struct json *event, double at);
-};
-
 static void take_reason(struct queue_job *job, const struct json *event)
 {
 	const char *why = json_get_text(event, "why");
@@ -81,19 +76,6 @@ static void queue_start(struct queue_job *job, const struct json *event, double 
 	free(job->run_dir);
 	job->run_dir = dir ? xstrdup(dir) : NULL;
 	set_slots(job, event, at);
-	take_reason(job, event);
-}
-
-static void queue_resize(struct queue_job *job, const struct json *event, double at)
-{
-	set_slots(job, event, at);
-	take_reason(job, event);
-}
-
-static void queue_yield(struct queue_job *job, const struct json *event, double at)
-{
-	(void)at;
-	job->stops = true;
 	take_reason(job, event);
 }
 
@@ -154,37 +136,9 @@ static void queue_end(struct queue_job *job, const struct json *event, double at
 	}
 }
 
-/* Its process is gone, as after a reboot. */
-static void queue_interrupted(struct queue_job *job, const struct json *event, double at)
-{
-	if (!end_attempt(job, at))
-		return;
-	take_reason(job, event);
-	job->aborted = true;
-	requeue(job, at);
-}
-
-static void queue_remove(struct queue_job *job, const struct json *event, double at)
-{
-	(void)event;
-	(void)at;
-	job->stops = job->charged > 0;
-	job->state = QUEUE_REMOVED;
-}
-
-static void queue_pause(struct queue_job *job, const struct json *event, double at)
-{
-	(void)event;
-	(void)at;
-	job->held = true;
-}
-
 /* Gives a failed job all its retries again, and ends the delays of a waiting job. */
-static void queue_resume(struct queue_job *job, const struct json *event, double at)
+static void queue_resume(struct queue_job *job, double at)
 {
-	(void)event;
-	if (job->state == QUEUE_WAITING && !job->held)
-		job->aborted = false;
 	job->held = false;
 	job->retry_at = 0;
 	if (job->state == QUEUE_FAILED) {
@@ -194,29 +148,37 @@ static void queue_resume(struct queue_job *job, const struct json *event, double
 	}
 }
 
-static void queue_allow(struct queue_job *job, const struct json *event, double at)
+static void apply(struct queue_job *job, const char *name, const struct json *event, double at)
 {
-	(void)event;
-	(void)at;
-	job->will_allow = job->unpinned = true;
+	if (strcmp(name, "start") == 0) {
+		queue_start(job, event, at);
+	} else if (strcmp(name, "resize") == 0) {
+		set_slots(job, event, at);
+		take_reason(job, event);
+	} else if (strcmp(name, "yield") == 0) {
+		job->stops = true;
+		take_reason(job, event);
+	} else if (strcmp(name, "end") == 0) {
+		queue_end(job, event, at);
+	} else if (strcmp(name, "interrupted") == 0 && end_attempt(job, at)) {
+		take_reason(job, event); /* its process is gone, as after a reboot */
+		job->aborted = true;
+		requeue(job, at);
+	} else if (strcmp(name, "remove") == 0) {
+		job->stops = job->charged > 0;
+		job->state = QUEUE_REMOVED;
+	} else if (strcmp(name, "pause") == 0) {
+		job->held = true;
+	} else if (strcmp(name, "resume") == 0) {
+		job->aborted &= job->state != QUEUE_WAITING || job->held;
+		queue_resume(job, at);
+	} else if (strcmp(name, "top") == 0) {
+		queue_resume(job, at);
+		job->top = at;
+	} else if (strcmp(name, "allow") == 0) {
+		job->will_allow = job->unpinned = true;
+	}
 }
-
-static void queue_top(struct queue_job *job, const struct json *event, double at)
-{
-	bool aborted = job->aborted;
-
-	queue_resume(job, event, at);
-	job->aborted = aborted;
-	job->top = at;
-}
-
-static const struct event events[] = {
-	{ "start", queue_start },   { "resize", queue_resize },
-	{ "yield", queue_yield },   { "end", queue_end },
-	{ "remove", queue_remove }, { "pause", queue_pause },
-	{ "resume", queue_resume }, { "top", queue_top },
-	{ "allow", queue_allow },   { "interrupted", queue_interrupted },
-};
 
 /* Takes ownership of `event`. */
 static void take_new(struct job_queue *queue, struct json *event, unsigned id, double at)
@@ -235,13 +197,12 @@ static void take_new(struct job_queue *queue, struct json *event, unsigned id, d
 	job->hosts = xcalloc(job->host_count, sizeof(*job->hosts));
 	for (size_t i = 0; i < job->host_count; i++) {
 		const struct json *host = json_at(hosts, i);
-		const char *gpus = json_get_text(host, "gpus");
 
 		job->hosts[i] = (struct queue_host){
-			.name = xstrdup(json_get_text_or(host, "name", "")),
-			.machine = xstrdup(json_get_text_or(host, "machine", "")),
+			.name = json_get_text_or(host, "name", ""),
+			.machine = json_get_text_or(host, "machine", ""),
 			.slots = (size_t)json_get_count(host, "slots", 1),
-			.allowed_gpus = gpus ? xstrdup(gpus) : NULL,
+			.allowed_gpus = json_get_text(host, "gpus"),
 		};
 	}
 	job->least = (size_t)json_get_count(event, "least", 1);
@@ -274,9 +235,8 @@ static void take(void *arg, struct json *event)
 	}
 	if (json_get(event, "host"))
 		queue_loans_apply(queue, event);
-	for (size_t i = 0; job && i < ARRAY_SIZE(events); i++)
-		if (strcmp(events[i].name, name) == 0)
-			events[i].apply(job, event, at);
+	if (job)
+		apply(job, name, event, at);
 	json_free(event);
 }
 
@@ -299,18 +259,10 @@ static void resolve_dependencies(struct job_queue *queue)
 	}
 }
 
-void queue_host_release(struct queue_host *host)
-{
-	free(host->name);
-	free(host->machine);
-	free(host->gpus);
-	free(host->allowed_gpus);
-}
-
 static void job_release(struct queue_job *job)
 {
 	for (size_t i = 0; i < job->host_count; i++)
-		queue_host_release(&job->hosts[i]);
+		free(job->hosts[i].gpus);
 	free(job->hosts);
 	free(job->after);
 	free(job->run_dir);
@@ -324,8 +276,7 @@ static void reset(void *arg)
 
 	for (size_t i = 0; i < queue->count; i++)
 		job_release(&queue->jobs[i]);
-	free(queue->jobs);
-	queue->jobs = NULL;
+	free(TAKE(queue->jobs));
 	queue->count = 0;
 	while (queue->loan_count)
 		json_free(queue->loans[--queue->loan_count].facts);

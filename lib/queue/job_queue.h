@@ -20,17 +20,17 @@ enum queue_state {
 	QUEUE_REMOVED, /* by the user */
 };
 
-/* A host of a job. Different jobs may use different names for the same machine. */
+/* A host of a job, which owns only `gpus`. Jobs may use different names for one machine. */
 struct queue_host {
-	char *name;    /* name in the job's hosts file */
-	char *machine; /* common to all jobs: address and port, or "local" */
-	size_t slots;  /* maximum that the job may use */
-	size_t has;    /* slots in use */
-	bool used;     /* by the current or last attempt */
-	bool visited;  /* by any attempt */
+	const char *name;    /* name in the job's hosts file */
+	const char *machine; /* common to all jobs: address and port, or "local" */
+	size_t slots;	     /* maximum that the job may use */
+	size_t has;	     /* slots in use */
+	bool used;	     /* by the current or last attempt */
+	bool visited;	     /* by any attempt */
 	bool loaned;
-	char *gpus;	    /* assigned GPUs, as in CUDA_VISIBLE_DEVICES; NULL: all */
-	char *allowed_gpus; /* from the job's hosts file; NULL: all */
+	char *gpus;		  /* assigned GPUs, as in CUDA_VISIBLE_DEVICES; NULL: all */
+	const char *allowed_gpus; /* from the job's hosts file; NULL: all */
 };
 
 struct queue_job {
@@ -116,7 +116,6 @@ char *job_queue_file(const struct job_queue *queue, unsigned id, const char *nam
 int job_queue_remove_files(const struct job_queue *queue, unsigned id, struct error *err);
 /* Returns the job's first host on a machine, or NULL. */
 const struct queue_host *queue_job_host(const struct queue_job *job, const char *machine);
-void queue_host_release(struct queue_host *host);
 void job_queue_release(struct job_queue *queue);
 
 #endif

@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -14,6 +13,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
@@ -112,55 +112,46 @@ static struct json *parse_line(const char *line, size_t length, const char *filt
 	return json_get_text(event, "event") ? TAKE(event) : NULL;
 }
 
-/* Calls `take` for each whole line; returns their bytes. `only` is as in struct journal. */
-static size_t take_lines(const struct buf *text, unsigned only,
-			 void (*take)(void *arg, struct json *event), void *arg)
+/* Returns the length of the line at an offset, with its newline; 0 if it has none. */
+static size_t line_length(const struct buf *text, size_t at)
 {
-	char filter[32] = "";
-	size_t at = 0;
-	const char *end;
+	const char *end =
+		at < text->length ? memchr(text->data + at, '\n', text->length - at) : NULL;
 
-	if (only)
-		snprintf(filter, sizeof(filter), "\"job\":%u", only);
-	while (at < text->length && (end = memchr(text->data + at, '\n', text->length - at))) {
-		size_t length = (size_t)(end - (text->data + at));
-		struct json *event = parse_line(text->data + at, length, filter);
-
-		if (event)
-			take(arg, event);
-		at += length + 1;
-	}
-	return at;
+	return end ? (size_t)(end - text->data) + 1 - at : 0;
 }
 
 int journal_read(struct journal *journal, void (*take)(void *arg, struct json *event),
 		 void (*reset)(void *arg), void *arg, struct error *err)
 {
 	SCOPED_FREE char *path = path_join(journal->dir, JOURNAL_FILE);
-	int fd = open(path, O_RDONLY | O_CLOEXEC), status = 0;
+	SCOPED_FREE char *filter =
+		journal->only ? xasprintf("\"job\":%u", journal->only) : xstrdup("");
+	SCOPED(file_close) int fd = open(path, O_RDONLY | O_CLOEXEC);
 	SCOPED_BUF struct buf text = { 0 };
 	struct stat file;
+	bool replaced;
 
-	if (fd < 0 && errno != ENOENT)
-		status = error_set(err, "cannot read '%s': %s", path, strerror(errno));
-	if (fd >= 0 && fstat(fd, &file) == 0) {
-		size_t length = (size_t)file.st_size;
-		ssize_t got = 0;
-
-		if (file.st_ino != journal->inode || length < journal->read) {
-			reset(arg);
-			journal->inode = file.st_ino;
-			journal->read = 0;
-			status = 1;
-		}
-		if (length > journal->read)
-			got = pread(fd, buf_reserve(&text, length - journal->read),
-				    length - journal->read, (off_t)journal->read);
-		text.length = got > 0 ? (size_t)got : 0;
-		journal->read += take_lines(&text, journal->only, take, arg);
+	if (fd < 0 || fstat(fd, &file) < 0)
+		return errno == ENOENT
+			       ? 0
+			       : error_set(err, "cannot read '%s': %s", path, strerror(errno));
+	replaced = file.st_ino != journal->inode || (size_t)file.st_size < journal->read;
+	if (replaced) {
+		reset(arg);
+		journal->inode = file.st_ino;
+		journal->read = 0;
 	}
-	file_close(&fd);
-	return status;
+	if (lseek(fd, (off_t)journal->read, SEEK_SET) >= 0)
+		file_read_more(&text, fd, (size_t)file.st_size - journal->read);
+	for (size_t at = 0, length; (length = line_length(&text, at)); at += length) {
+		struct json *event = parse_line(text.data + at, length, filter);
+
+		if (event)
+			take(arg, event);
+		journal->read += length;
+	}
+	return replaced;
 }
 
 int journal_last_job(const struct journal *journal, unsigned *id, struct error *err)
@@ -184,37 +175,21 @@ int journal_last_job(const struct journal *journal, unsigned *id, struct error *
 	return status;
 }
 
-struct compaction {
-	int (*keeps)(void *arg, const struct json *event);
-	void *arg;
-	struct buf kept;
-};
-
-static void compact(void *arg, struct json *event)
-{
-	struct compaction *compaction = arg;
-
-	if (compaction->keeps(compaction->arg, event)) {
-		json_print(event, 0, &compaction->kept);
-		buf_add(&compaction->kept, "\n", 1);
-	}
-	json_free(event);
-}
-
 int journal_compact(struct journal *journal, int (*keeps)(void *arg, const struct json *event),
 		    void *arg, struct error *err)
 {
 	SCOPED_FREE char *path = path_join(journal->dir, JOURNAL_FILE);
-	struct compaction compaction = { .keeps = keeps, .arg = arg };
-	SCOPED_BUF struct buf text = { 0 };
-	int status = file_read(&text, path, SIZE_MAX / 2, err);
+	SCOPED_BUF struct buf text = { 0 }, kept = { 0 };
 
-	if (status == 0) {
-		take_lines(&text, 0, compact, &compaction);
-		status = file_write(path, compaction.kept.data, compaction.kept.length, err);
+	if (file_read(&text, path, SIZE_MAX / 2, err) < 0)
+		return -1;
+	for (size_t at = 0, length; (length = line_length(&text, at)); at += length) {
+		SCOPED_JSON struct json *event = parse_line(text.data + at, length, "");
+
+		if (event && keeps(arg, event))
+			buf_add(&kept, text.data + at, length);
 	}
-	buf_release(&compaction.kept);
-	return status;
+	return file_write(path, kept.data, kept.length, err);
 }
 
 void journal_release(struct journal *journal)

@@ -161,27 +161,19 @@ static int query_here(struct machine_query *query)
 	return child_run(argv, ANSWER_S, &query->answer, &query->err);
 }
 
-static int query_there(struct machine_query *query)
+static void *query_run(void *arg)
 {
+	struct machine_query *query = arg;
 	struct ssh_command command = { .marker = MARKER,
 				       .input = &query->script,
 				       .timeout_s = ANSWER_S,
 				       .stop = &query->stop };
-	struct ssh *ssh;
-	int status;
+	struct ssh *ssh = NULL;
 
-	if (ssh_connect_anew(&ssh, &query->host, &query->stop, &query->err) < 0)
-		return -1;
-	status = ssh_run(ssh, &command, &query->answer, &query->err);
+	query->status = ssh_connect_anew(&ssh, &query->host, &query->stop, &query->err);
+	if (query->status == 0)
+		query->status = ssh_run(ssh, &command, &query->answer, &query->err);
 	ssh_close(ssh);
-	return status;
-}
-
-static void *query_run(void *arg)
-{
-	struct machine_query *query = arg;
-
-	query->status = query_there(query);
 	atomic_store(&query->done, true);
 	file_write_all(query->wake, "", 1);
 	return NULL;
@@ -208,14 +200,6 @@ static int find_host(struct machine_query *query, const struct job_queue *queue,
 	query->host = hosts.entries[i];
 	hosts.entries[i] = (struct host){ 0 };
 	return 0;
-}
-
-static void query_free(struct machine_query *query)
-{
-	host_release(&query->host);
-	buf_release(&query->answer);
-	buf_release(&query->script);
-	free(query);
 }
 
 /* Starts a thread; this machine answers at once, as programs start from the main thread. */
@@ -405,8 +389,10 @@ static void end_query(struct machine *machine)
 {
 	if (machine->query->threaded)
 		pthread_join(machine->query->thread, NULL);
-	query_free(machine->query);
-	machine->query = NULL;
+	host_release(&machine->query->host);
+	buf_release(&machine->query->answer);
+	buf_release(&machine->query->script);
+	free(TAKE(machine->query));
 }
 
 void machines_take(struct machines *machines)

@@ -39,9 +39,9 @@ static void update_job(struct queue_job *job, const struct queue_loan *loan)
 		i++;
 	if (i == job->host_count && limit && loan->state == LOAN_LENT) {
 		job->hosts = xrealloc(job->hosts, ++job->host_count, sizeof(*job->hosts));
-		job->hosts[i] = (struct queue_host){ .name = xstrdup(loan->name),
-						     .machine = xstrdup(loan->machine),
-						     .allowed_gpus = gpus ? xstrdup(gpus) : NULL,
+		job->hosts[i] = (struct queue_host){ .name = loan->name,
+						     .machine = loan->machine,
+						     .allowed_gpus = gpus,
 						     .slots = loan->slots,
 						     .loaned = true };
 	}
@@ -49,7 +49,7 @@ static void update_job(struct queue_job *job, const struct queue_loan *loan)
 		return;
 	host = &job->hosts[i];
 	if (loan->state == LOAN_RETURNED) {
-		queue_host_release(host);
+		free(host->gpus);
 		memmove(host, host + 1, (--job->host_count - i) * sizeof(*host));
 	}
 	for (size_t k = 0; k < job->host_count; k++)
@@ -64,13 +64,14 @@ static struct queue_loan *lend(struct job_queue *queue, struct queue_loan *loan,
 		ARRAY_APPEND(queue->loans, queue->loan_count, (struct queue_loan){ 0 });
 		loan = &queue->loans[queue->loan_count - 1];
 	}
-	if (loan->state == LOAN_RETURNED)
+	if (loan->state == LOAN_RETURNED) { /* otherwise this cancels a reclaim */
 		loan->lent = json_get_real(event, "at", 0);
-	json_free(loan->facts);
-	loan->facts = json_clone(event);
-	loan->name = json_get_text_or(loan->facts, "host", "");
-	loan->machine = json_get_text_or(loan->facts, "machine", "");
-	loan->slots = (size_t)json_get_count(event, "slots", 1);
+		json_free(loan->facts);
+		loan->facts = json_clone(event);
+		loan->name = json_get_text_or(loan->facts, "host", "");
+		loan->machine = json_get_text_or(loan->facts, "machine", "");
+		loan->slots = (size_t)json_get_count(event, "slots", 1);
+	}
 	loan->state = LOAN_LENT;
 	for (size_t i = 0; i < queue->loan_count; i++)
 		queue->loans[i].counted = false;

@@ -15,7 +15,7 @@ struct queue_job;
 enum loan_state { LOAN_RETURNED, LOAN_LENT, LOAN_RECLAIMING };
 
 struct queue_loan {
-	struct json *facts;	    /* the latest "lend" event */
+	struct json *facts;	    /* the "lend" event */
 	const char *name, *machine; /* as in struct queue_host; borrowed from `facts` */
 	size_t slots;
 	enum loan_state state;
