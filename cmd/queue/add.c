@@ -1,5 +1,5 @@
 /* dstrain queue add: checks a job, and adds it with all that it needs to start later. */
-#include "cmd/queue/add.h"
+#include "cmd/queue/subcommands.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* dstrain queue lend and reclaim. The server moves jobs off reclaimed hosts, and this command
  * returns the hosts. All state is in the journal, so either process may be killed. */
-#include "cmd/queue/lending.h"
+#include "cmd/queue/subcommands.h"
 
 #include <math.h>
 #include <string.h>
@@ -8,22 +8,26 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/network_flags.h"
 #include "cmd/cli/output.h"
-#include "cmd/queue/add.h"
 #include "cmd/queue/serve.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
+#include "lib/provision/backup/catalog.h"
+#include "lib/provision/connection/host_session.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/reclaim_cost.h"
-#include "lib/queue/vacancy.h"
+#include "lib/rundir/control_client.h"
+#include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/fanout.h"
 #include "lib/system/log.h"
 
-#define LOOK_S	0.25
-#define RETRY_S 2.0 /* after a failed login */
+#define STATUS_S 1.0
+#define KILL_S	 10.0
+#define LOOK_S	 0.25
+#define RETRY_S	 2.0 /* after a failed login */
 
 enum { WIDTH = 32 };
 
@@ -181,13 +185,72 @@ static int choose_named(struct reclaim *reclaim, const char *spec, struct error 
 	return 0;
 }
 
+/* True if the run trains without the host. Its checkpoint has then reached its new hosts. */
+static bool has_moved(const struct queue_job *job, const struct queue_host *host)
+{
+	SCOPED_JSON struct json *status = NULL;
+	const struct json *members, *hosts;
+
+	control_client_ask(job->run_dir, control_client_request("status"), STATUS_S, &status);
+	members = json_get(status, "members");
+	if (!json_size(members))
+		return !host->used && json_get_count(status, "step", 0) > 0;
+	hosts = json_get(json_at(members, json_size(members) - 1), "hosts");
+	for (size_t i = 0; i < json_size(hosts); i++)
+		if (json_has_text(json_at(hosts, i), "host", host->name))
+			return false;
+	return true;
+}
+
+/* Fails while a job runs on the host, or may need a checkpoint from there. */
+static int check_jobs(const struct job_queue *queue, const struct queue_loan *loan,
+		      struct error *err)
+{
+	for (size_t i = 0; i < queue->count; i++) {
+		const struct queue_job *job = &queue->jobs[i];
+		const struct queue_host *host = queue_job_host(job, loan->machine);
+		bool runs = queue_job_slots(job) > 0;
+
+		if (!host || !host->visited ||
+		    (runs && !host->has && job->run_dir && has_moved(job, host)))
+			continue;
+		if (runs && host->used)
+			return error_set(err, "job %u has not left it yet", job->id);
+		if (job->state != QUEUE_REMOVED && !job->succeeded && job->run_dir &&
+		    !catalog_is_collected(job->run_dir))
+			return error_set(err,
+					 "it may have the only copy of a checkpoint of job %u, "
+					 "until that job resumes or is removed",
+					 job->id);
+	}
+	return 0;
+}
+
+/* Logs in. With `kills`, kills our processes, and returns 1 if there were any. */
+static int check_host(const struct queue_loan *loan, bool kills, struct error *err)
+{
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
+	struct ssh *ssh;
+	int status = 0;
+
+	if (queue_loan_load(&hosts, loan, err) < 0 ||
+	    ssh_connect_anew(&ssh, hosts.entries, NULL, err) < 0)
+		return -1;
+	if (kills)
+		status = host_kill(ssh, hosts.entries->env[hosts.entries->env_count - 1], "",
+				   KILL_S, err);
+	ssh_close(ssh);
+	if (status > 0)
+		error_set(err, "our processes there have not exited yet");
+	return status;
+}
+
 static void probe_target(void *arg, size_t i)
 {
 	const struct reclaim *probes = arg;
 	struct target *target = &probes->targets[i];
 
-	if (vacancy_check_host(queue_loan_find(probes->queue, target->name), false, &target->why) <
-	    0)
+	if (check_host(queue_loan_find(probes->queue, target->name), false, &target->why) < 0)
 		target->status = EXIT_LOST;
 }
 
@@ -243,8 +306,8 @@ static void check_target(void *arg, size_t i)
 		target->status = EXIT_DONE;
 	} else if (loan->state == LOAN_LENT) {
 		error_set(&target->why, "it has been lent again");
-	} else if (vacancy_check_jobs(reclaim->queue, loan, &target->why) == 0) {
-		int found = vacancy_check_host(loan, true, &target->why);
+	} else if (check_jobs(reclaim->queue, loan, &target->why) == 0) {
+		int found = check_host(loan, true, &target->why);
 
 		target->status = found < 0 ? EXIT_LOST : found ? EXIT_FAILED : EXIT_DONE;
 	}

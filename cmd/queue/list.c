@@ -1,6 +1,6 @@
 /* dstrain queue: what each job waits for, has had, and still needs. */
 #define _DEFAULT_SOURCE /* localtime_r */
-#include "cmd/queue/list.h"
+#include "cmd/queue/subcommands.h"
 
 #include <math.h>
 #include <stdio.h>

@@ -27,7 +27,6 @@
 #include "lib/queue/live.h"
 #include "lib/queue/machines.h"
 #include "lib/queue/process_limits.h"
-#include "lib/queue/prune.h"
 #include "lib/queue/queue_lock.h"
 #include "lib/queue/spawn.h"
 #include "lib/schedule/policy.h"
@@ -370,7 +369,7 @@ static bool leave(struct server *server)
 		    server->machines.entries[i].sent.waits)
 			return false; /* the next turn withdraws the claim */
 	if (job_queue_lock(server->queue, &err) == 0 && !job_queue_is_busy(server->queue)) {
-		queue_prune(server->queue, clock_wall() - KEPT_S);
+		job_queue_prune(server->queue, clock_wall() - KEPT_S);
 		lock_release(TAKE(server->lock));
 		leaves = true;
 	}

@@ -3,8 +3,14 @@
 #ifndef DSTRAIN_LIB_QUEUE_JOB_PROCESS_H
 #define DSTRAIN_LIB_QUEUE_JOB_PROCESS_H
 
-struct job_queue;
+#include <stdbool.h>
 
+struct job_queue;
+struct queue_job;
+
+/* False if the job has no run, or if its run directory lacks the job's mark. Jobs of sweeps and of
+ * earlier releases need no mark. */
+bool job_run_is_own(const struct queue_job *job);
 /* Runs attempt number `start` of the job to completion. Does nothing if that attempt is outdated or
  * already has a process. Reads the queue. Returns an exit status. */
 int job_process_run(struct job_queue *queue, unsigned id, unsigned start);

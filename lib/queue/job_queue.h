@@ -116,6 +116,9 @@ char *job_queue_file(const struct job_queue *queue, unsigned id, const char *nam
 int job_queue_remove_files(const struct job_queue *queue, unsigned id, struct error *err);
 /* Returns the job's first host on a machine, or NULL. */
 const struct queue_host *queue_job_host(const struct queue_job *job, const char *machine);
+/* Removes the files and events of jobs that ended before `before`, except those that other jobs
+ * depend on. Also removes environments that are no longer needed. The journal must be locked. */
+void job_queue_prune(struct job_queue *queue, double before);
 void job_queue_release(struct job_queue *queue);
 
 #endif

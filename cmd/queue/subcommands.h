@@ -1,6 +1,6 @@
-/* dstrain queue add. */
-#ifndef DSTRAIN_CMD_QUEUE_ADD_H
-#define DSTRAIN_CMD_QUEUE_ADD_H
+/* The subcommands of `dstrain queue`, which return an exit status. */
+#ifndef DSTRAIN_CMD_QUEUE_SUBCOMMANDS_H
+#define DSTRAIN_CMD_QUEUE_SUBCOMMANDS_H
 
 #include "cmd/cli/train_flags.h"
 
@@ -17,7 +17,10 @@ struct queue_flags {
 	double timeout_s;
 };
 
-/* Validates the job as `dstrain run` does, adds it, and prints its ID. Returns an exit status. */
+int queue_list(const struct job_queue *queue, const struct flags *flags);
+int queue_lend(struct job_queue *queue, const struct flags *flags);
+int queue_reclaim(struct job_queue *queue, const struct flags *flags, double timeout_s);
+/* Validates the job as `dstrain run` does, adds it, and prints its ID. */
 int queue_add_job(struct job_queue *queue, const struct queue_flags *flags);
 /* Adds a recipe under this name without printing. The run directory may contain a checkpoint to
  * resume from. */
