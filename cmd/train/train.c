@@ -67,8 +67,8 @@ bool train_uses_stores(const struct train *train)
 {
 	const struct job *job = &train->load->job;
 
-	return train_is_remote(train) && !train->hooks.launch && !train->is_adopted &&
-	       !job_has_program(job) &&
+	return (train_is_remote(train) || train->stores.sessions) && !train->hooks.launch &&
+	       !train->is_adopted && !job_has_program(job) &&
 	       !(job_features(job) & (FEATURES_PARALLEL | FEATURE(ON_HOSTS) | FEATURE(PRIVATE))) &&
 	       job_privacy(job) == JOB_NO_NOISE && job_allows(job, FEATURE(ELASTIC));
 }

@@ -155,3 +155,25 @@ trains_on() { # RUN HOST
 	lab link h2 up
 	assert_equal "$(queue reclaim 2 | xargs)" 'h2 h3'
 }
+
+@test "a run that shrinks to this machine has its checkpoint, and closes its connections" {
+	queue lend h2,h3
+	add --hosts local:1 --ranks 1..3 --run-dir out --set 'model.hidden=[8192]' --set checkpoint.every=1
+	until_true trains_on out h2
+	until_true has_steps out 3
+	assert_equal "$(queue reclaim h2,h3 | xargs)" 'h2 h3'
+	compgen -G 'out/checkpoints/step-*'
+	until_true eval '! lab exec h2 pgrep -f root@notty'
+}
+
+@test "jobs of earlier releases and jobs with data on their hosts stay off loans" {
+	queue add --hosts h1 -- sleep 1000
+	add
+	sed -i 's/"most_with_loans":1,//' "$journal"
+	printf 'name: bound\ndata: {format: csv, train: a.csv, where: hosts}\nmodel: {preset: mlp}\n' >bound.yaml
+	queue add bound.yaml --hosts h1
+	queue lend h2
+	add
+	until_true grep '"start","job":4' "$journal"
+	refute grep '"start","job":[23]' "$journal"
+}
