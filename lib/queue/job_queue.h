@@ -1,4 +1,4 @@
-/* The jobs of a queue, reconstructed from its journal. */
+/* The jobs and loans of a queue, reconstructed from its journal. */
 #ifndef DSTRAIN_LIB_QUEUE_JOB_QUEUE_H
 #define DSTRAIN_LIB_QUEUE_JOB_QUEUE_H
 
@@ -7,9 +7,10 @@
 
 #include "lib/base/buf.h"
 #include "lib/queue/journal.h"
-#include "lib/queue/queue_loans.h"
 
 struct error;
+struct host;
+struct hosts;
 struct json;
 
 enum queue_state {
@@ -69,6 +70,18 @@ struct queue_job {
 	char *why;	  /* last reason given in an event; NULL: none */
 };
 
+enum loan_state { LOAN_RETURNED, LOAN_LENT, LOAN_RECLAIMING };
+
+/* A host on loan. It follows the own hosts of each job that accepts loans. */
+struct queue_loan {
+	struct json *facts;	    /* the "lend" event */
+	const char *name, *machine; /* as in struct queue_host; borrowed from `facts` */
+	size_t slots;
+	enum loan_state state;
+	double lent;  /* Unix time at which the loan began */
+	bool counted; /* reclaimed since a host was last lent */
+};
+
 struct job_queue {
 	struct journal journal;
 	struct queue_job *jobs; /* sorted by ID */
@@ -120,5 +133,14 @@ const struct queue_host *queue_job_host(const struct queue_job *job, const char 
  * depend on. Also removes environments that are no longer needed. The journal must be locked. */
 void job_queue_prune(struct job_queue *queue, double before);
 void job_queue_release(struct job_queue *queue);
+
+struct queue_loan *queue_loan_find(const struct job_queue *queue, const char *name);
+/* Returns the current loan of a machine, or NULL. */
+const struct queue_loan *queue_loan_of(const struct job_queue *queue, const char *machine);
+void queue_loans_apply(struct job_queue *queue, const struct json *event);
+
+char *queue_machine_name(const struct host *host); /* caller frees */
+/* Appends the host. Its last variable marks our processes there. */
+int queue_loan_load(struct hosts *hosts, const struct queue_loan *loan, struct error *err);
 
 #endif
