@@ -141,6 +141,7 @@ trains_on() { # RUN HOST
 	refute no_worker_on h2
 	run queue reclaim 1
 	kill -CONT "$(cut -d ' ' -f 1 state/dstrain/queue/serve.lock.holder)"
+	assert_success
 	assert_output h2
 	no_worker_on h2
 }
@@ -176,4 +177,16 @@ trains_on() { # RUN HOST
 	add
 	until_true grep '"start","job":4' "$journal"
 	refute grep '"start","job":[23]' "$journal"
+}
+
+@test "a run leaves a slow host whose newest checkpoints have no other copy yet" {
+	queue add --hosts h1 -- sleep 1000
+	queue lend h2,h3
+	add --ranks 1..2 --run-dir out --set 'model.hidden=[16384]' --set checkpoint.every=1
+	until_true has_steps out 1
+	lab rate h2 20mbit
+	until_true has_steps out 6
+	assert_equal "$(queue reclaim h2)" h2
+	no_worker_on h2
+	until_true eval 'ls out/checkpoints | grep -E "^step-([5-9]|[0-9]{2,})$"'
 }
