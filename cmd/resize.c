@@ -2,6 +2,7 @@
 #include "cmd/cli/job_flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
+#include "cmd/unattended/recover.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
@@ -54,7 +55,7 @@ static int resize(const struct flags *common)
 
 	if (!flags->hosts && !flags->ranks)
 		return output_misuse("resize needs --hosts, --ranks or both");
-	if (run_find(&run, flags->common.operands[0], &err) < 0)
+	if (recover_find(&run, flags->common.operands[0], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (!run.live) {
 		log_error("'%s' is not running; to continue it on other hosts: dstrain resume %s "

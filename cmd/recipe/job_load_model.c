@@ -202,6 +202,10 @@ int job_load_build(struct job_load *load, size_t ranks, struct model **model, st
 				      "omit the recipe and pass --bytes, four for each parameter");
 	if (!job->data.entry)
 		return script_outline(model, job, load->outline, err);
+	if (load->described) {
+		job_set_batch(job, job_rank_batch(job, ranks), &load->model_env);
+		return job_model_new(model, job, &load->model_env, err);
+	}
 	if (job_load_describe(load, &data, err) < 0)
 		return -1;
 	*model = job_load_model(load, &data, ranks);

@@ -13,6 +13,7 @@ struct job_load {
 	bool alone;		  /* in: files that the recipe names need not exist */
 	bool deferred;		  /* in: files may appear later; patterns are not expanded yet */
 	bool allocated;		  /* in: default to the hosts of the batch allocation */
+	bool described;		  /* in: another machine has the data, and has set model_env */
 	bool small_data;	  /* in: job_load_has_model may read all samples */
 	struct settings given;	  /* the recipe with --set, --hosts, --data and --links */
 	struct settings resolved; /* `given` plus all defaults; a valid recipe */

@@ -402,7 +402,7 @@ int attempt_run(struct attempt *attempt)
 	}
 	supervise->server = train->server;
 	supervise->alerts = &train->alerts;
-	if (!train->is_adopted) {
+	if (!train->is_adopted || train->begun) {
 		command_log_restart(train);
 		log_choices(train);
 	}

@@ -81,7 +81,8 @@ static void drive_observe(struct drive *drive)
 					      .saved = train->saved_step };
 	if (train->elastic)
 		elastic_observe(train->elastic, &drive->facts, &drive->shortage);
-	drive->facts.kept_next &= !train->hooks.launch; /* workers cannot be handed over */
+	if (train->hooks.launch && !train->is_adopted) /* workers cannot be handed over */
+		drive->facts.kept_next = false;
 }
 
 static void drive_wait(struct drive *drive)
@@ -153,9 +154,9 @@ static void drive_report(struct drive *drive)
 	report.steps = train->totals.steps;
 	why = planner->conclude ? planner->conclude(train, attempt) : NULL;
 	if (train->hooks.ended)
-		train->hooks.ended(train->hooks.arg, attempt, why);
+		train->hooks.ended(train->hooks.arg, attempt);
 	report.end = attempt->end;
-	report.again = why && !train->is_adopted;
+	report.again = why;
 	driver_report(&drive->driver, &report);
 	if (why)
 		buf_release(&attempt->launched.supervise.report);
@@ -170,7 +171,8 @@ static void drive_train(struct drive *drive)
 {
 	struct train *train = drive->train;
 	struct attempt *attempt = &drive->attempt;
-	int status = train->is_adopted ? EXIT_DONE : drive_prepare(drive);
+	bool is_planned = train->is_adopted && !train->elastic && !drive->driver.attempts;
+	int status = is_planned ? EXIT_DONE : drive_prepare(drive);
 
 	drive->waiting = 0;
 	if (status == EXIT_LOST && train->elastic) { /* while the links were measured */
@@ -398,6 +400,8 @@ int train_launch(struct train *train)
 	}
 	if (train->elastic)
 		elastic_end(train->elastic, drive.driver.searching && drive.facts.unasked > 0);
+	if (train->hooks.finished)
+		train->hooks.finished(train->hooks.arg, drive.driver.timed_out);
 	if (drive.attempt.programs.began > 0)
 		train->command.amended = train_is_amended(train);
 	status = train->is_handed_over ? EXIT_DONE : drive_finish(&drive);

@@ -97,12 +97,18 @@ static const struct hosts *training_hosts(const struct elastic *elastic)
 	return elastic->remaining.count ? &elastic->remaining : &elastic->train->hosts;
 }
 
+static const char *find_obstacle(const struct train *train)
+{
+	return train->hooks.obstacle ? train->hooks.obstacle(train->hooks.arg) : NULL;
+}
+
 static enum supervise_pause elastic_pauses(void *arg, bool defers)
 {
 	struct elastic *elastic = arg;
 	struct train *train = elastic->train;
 	const struct hosts *training = training_hosts(elastic);
-	const char *owner = owners_reason(&elastic->pool.members, training);
+	const char *obstacle = find_obstacle(train);
+	const char *owner = obstacle ? obstacle : owners_reason(&elastic->pool.members, training);
 	struct driver_change change = {
 		.ranks = elastic->remaining.count ? hosts_slots(training) : elastic->offered,
 		.next_ranks = members_ranks(&elastic->pool.members, IGNORE_ERROR),
@@ -140,6 +146,8 @@ static void elastic_record(const struct elastic *elastic)
 	const struct train *train = elastic->train;
 	char ranks[64];
 
+	if (train->is_adopted)
+		return;
 	snprintf(ranks, sizeof(ranks), "%zu..%zu", elastic->pool.members.least,
 		 elastic->pool.members.most);
 	members_record(&elastic->pool.members, &train->rundir);
@@ -156,23 +164,19 @@ static int read_hosts(struct hosts *hosts, const char *spec, struct error *err)
 	return status;
 }
 
-/* Takes other hosts, another range of ranks, or both; for `dstrain resize`. */
-static int elastic_resize(void *arg, const struct json *question, struct error *err)
+int elastic_change(struct elastic *elastic, const char *range, struct hosts *hosts, bool only_names,
+		   struct error *err)
 {
-	struct elastic *elastic = arg;
 	struct members *members = &elastic->pool.members;
 	struct members wanted = { .least = members->least, .most = members->most };
-	const char *spec = json_get_text(question, "hosts");
-	const char *range = json_get_text(question, "ranks");
-	struct hosts hosts = { 0 };
-	bool only_names = spec && !file_exists(spec), remote;
 	struct hosts complete;
 	size_t slots;
+	bool remote;
 
-	if ((range && members_parse(&wanted, range, err) < 0) ||
-	    (spec && read_hosts(&hosts, spec, err) < 0))
+	if (range && members_parse(&wanted, range, err) < 0)
 		return -1;
-	complete = spec ? members_complete(members, &hosts, only_names) : members_hosts(members);
+	complete = hosts->count ? members_complete(members, hosts, only_names)
+				: members_hosts(members);
 	slots = hosts_slots(&complete);
 	remote = hosts_remote(&complete);
 	free(complete.entries);
@@ -190,8 +194,8 @@ static int elastic_resize(void *arg, const struct json *question, struct error *
 	} else {
 		members->least = wanted.least;
 		members->most = wanted.most;
-		if (spec) {
-			members_replace(members, &hosts, only_names);
+		if (hosts->count) {
+			members_replace(members, hosts, only_names);
 			train_subset_store(&elastic->train->subset, NULL, NULL, 0);
 			train_subset_apply(&elastic->train->subset);
 		}
@@ -199,8 +203,18 @@ static int elastic_resize(void *arg, const struct json *question, struct error *
 		elastic->resized = clock_now();
 		return 0;
 	}
-	hosts_release(&hosts);
 	return -1;
+}
+
+static int elastic_resize(void *arg, const struct json *question, struct error *err)
+{
+	const char *spec = json_get_text(question, "hosts");
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
+
+	if (spec && read_hosts(&hosts, spec, err) < 0)
+		return -1;
+	return elastic_change(arg, json_get_text(question, "ranks"), &hosts,
+			      spec && !file_exists(spec), err);
 }
 
 static void elastic_lose(void *arg, const struct host *host, bool answers, const char *why)
@@ -423,9 +437,11 @@ bool elastic_begin(struct elastic *elastic)
 
 	elastic->first_step = train->restore.step;
 	elastic->first_best = train->restore.best;
-	control_resize(train->server, elastic_resize, elastic);
-	if (elastic->keeps && (train->flags->orphans_s > 0 || train_is_remote(elastic->train) ||
-			       elastic->pool.former.count))
+	if (!train->is_adopted)
+		control_resize(train->server, elastic_resize, elastic);
+	if (elastic->keeps && !train->is_adopted &&
+	    (train->flags->orphans_s > 0 || train_is_remote(elastic->train) ||
+	     elastic->pool.former.count))
 		elastic->takes_over =
 			orphans_begin(&train->rundir, train->flags->job.ranks,
 				      train->flags->orphans_s, elastic->views.survivors.mark);
@@ -440,6 +456,7 @@ void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct
 {
 	const struct survivors *survivors = &elastic->views.survivors;
 	struct views_run run = run_state_of(elastic->train);
+	const char *obstacle = find_obstacle(elastic->train);
 	struct hosts next;
 
 	control_server_poll(elastic->train->server);
@@ -447,6 +464,10 @@ void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct
 	facts->stop = stop_signal();
 	facts->ranks = members_ranks(&elastic->pool.members, shortage);
 	facts->owned = facts->ranks == 0 && owners_hold(&elastic->pool.members, shortage);
+	if (obstacle) {
+		facts->ranks = 0;
+		error_set(shortage, "%s", obstacle);
+	}
 	facts->kept = views_kept(&elastic->views, &run);
 	facts->unasked = elastic->unasked.count;
 	next = members_next(&elastic->pool.members, facts->ranks);
@@ -481,7 +502,7 @@ void elastic_prepare(struct elastic *elastic, bool inherits)
 	elastic->unasked =
 		(struct hosts){ .entries = xcalloc(train->hosts.count, sizeof(struct host)) };
 	for (size_t i = 0; i < train->hosts.count; i++)
-		if (!train->hosts.entries[i].local && elastic->keeps)
+		if (!train->hosts.entries[i].local && elastic->keeps && !train->is_adopted)
 			elastic->unasked.entries[elastic->unasked.count++] =
 				train->hosts.entries[i];
 	if (elastic->takes_over && !elastic->why &&

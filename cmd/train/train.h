@@ -59,11 +59,12 @@ struct train_command {
 	bool restores;	  /* as in struct control_plan */
 };
 
-/* Lets a feature take part in the attempts of a run; see cmd/unattended. Both are optional. */
+/* Lets a feature take part in the attempts of a run; see cmd/unattended. All are optional. */
 struct train_hooks {
 	void (*launch)(void *arg, struct attempt *attempt); /* changes its settings */
-	/* May change its end. `is_repeated`: the planner asks for another attempt. */
-	void (*ended)(void *arg, struct attempt *attempt, bool is_repeated);
+	void (*ended)(void *arg, struct attempt *attempt);  /* may change its end */
+	const char *(*obstacle)(void *arg); /* why an elastic run must not train now, or NULL */
+	void (*finished)(void *arg, bool lacks_hosts); /* before the result is recorded */
 	void *arg;
 };
 
@@ -105,7 +106,8 @@ struct train {
 	struct train_advice advice;
 	struct supervise_timer timer;
 	struct train_hooks hooks;
-	/* Another machine has prepared and logged the only attempt, and reports its end. */
+	/* Another machine has recorded the run and logged its first attempt, and reports its end.
+	 */
 	bool is_adopted;
 	const char *coordinator; /* the name of this host, if so */
 	bool is_handed_over;	 /* out: a host supervises the attempt, so there is no result yet */

@@ -106,6 +106,8 @@ int train_record(struct train *train, struct error *err)
 	SCOPED_BUF struct buf recipe = { 0 };
 	SCOPED_BUF struct buf hosts = { 0 };
 
+	if (train->is_adopted)
+		return 0;
 	settings_print(&train->load->resolved, &recipe);
 	hosts_print(train->subset.all.count ? &train->subset.all : &train->hosts, &hosts);
 	if (store_prepared(train, err) == 0 &&

@@ -96,7 +96,7 @@ struct outputs *train_outputs_new(struct train *train)
 				       .work_id = train->files.workdir.id,
 				       .every_s = params->outputs_s,
 				       .width = train->flags->fanout,
-				       .files = train->is_adopted ? NULL : &train->files,
+				       .files = &train->files,
 				       .coordinator = train->coordinator,
 				       .shares = shares_files(train),
 				       .allows_older = train->flags->allow_changes,

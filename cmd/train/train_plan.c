@@ -19,6 +19,7 @@
 #include "cmd/train/train_layout.h"
 #include "cmd/train/train_probe.h"
 #include "lib/base/error.h"
+#include "lib/base/fields.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
@@ -28,7 +29,9 @@
 #include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "runtime/data/core/data.h"
 #include "runtime/job/job_auto.h"
+#include "runtime/job/job_model.h"
 
 static int fixed_open(struct train *train, struct error *err)
 {
@@ -154,6 +157,8 @@ static int choose_sync(struct train *train)
 		planning_record_none(&plan->result);
 		return EXIT_DONE;
 	}
+	if (load->described && !load->outline && !load->model_env.plan_only)
+		return skip_plan(train, "the run was handed over without a plan");
 	if (layout ? mesh_layout_slowest_part(&model, load, layout, &err) < 0
 		   : job_load_build(load, hosts_slots(&train->hosts), &model, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
@@ -350,8 +355,30 @@ int train_plan_open(struct train *train, struct error *err)
 	return choose_planner(train)->open(train, err);
 }
 
+/* Plans need only these properties of the data. */
+static const struct field data_fields[] = {
+	JSON_FIELD(job_load, sample_bytes, "sample_bytes"),
+	JSON_FIELD(job_load, steps, "steps"),
+	JSON_FIELD(job_load, epoch_steps, "epoch_steps"),
+	JSON_FIELD(job_load, outline, "outline"),
+	JSON_FIELD(job_load, model_env.input.rank, "dimensions"),
+	JSON_FIELD(job_load, model_env.sparse, "sparse"),
+	JSON_FIELD(job_load, model_env.classes, "classes"),
+	JSON_FIELD(job_load, model_env.labels, "labels"),
+	JSON_FIELD(job_load, model_env.vocabulary, "vocabulary"),
+	JSON_FIELD(job_load, model_env.masked, "masked"),
+	JSON_FIELD(job_load, model_env.plan_only, "has_model"),
+	{ 0 },
+};
+
 void train_plan_hand_over(const struct train *train, const char *text, struct json *request)
 {
+	const struct train_plan *plan = &train->plan;
+
+	fields_add_json(request, data_fields, train->load);
+	json_add_counts(request, "shape", train->load->model_env.input.dim, SHAPE_DIMS);
+	if (plan->source != NETWORK_NONE)
+		json_add(request, "links", links_json(&plan->rank_plan.links));
 	json_add_text(request, "plan", text);
 	if (train->layout)
 		json_add(request, "layout", json_clone(train->layout));
@@ -362,7 +389,22 @@ int train_plan_adopt(struct train *train, const struct json *request, struct err
 	const struct json *layout = json_get(request, "layout");
 	const char *text = json_get_text(request, "plan");
 	struct train_plan *plan = &train->plan;
+	struct job_load *load = train->load;
 
+	load->model_env = job_model_env(&load->job, &(struct dataset){ 0 });
+	fields_get_json(load, data_fields, request);
+	for (size_t i = 0; i < SHAPE_DIMS; i++)
+		load->model_env.input.dim[i] =
+			json_count(json_at(json_get(request, "shape"), i), 0);
+	if (json_get(request, "links") &&
+	    links_from_json(&plan->known, json_get(request, "links"), err) < 0)
+		return -1;
+	if (load->job.plan.links && network_is_file(load->job.plan.links)) { /* it is not here */
+		settings_set(&load->given, "plan.links", "probe",
+			     (struct location){ .file = "plan" });
+		free(load->job.plan.links);
+		load->job.plan.links = xstrdup("probe");
+	}
 	train->layout = layout ? json_clone(layout) : NULL;
 	plan->pending = strcmp(text, CONTROL_PLAN_PENDING) == 0;
 	if (text[0] && !plan->pending &&
@@ -445,7 +487,7 @@ int train_plan_complete(struct train *train, struct error *err)
 				 "cannot choose a synchronisation plan for the script's model");
 	if (write_files(train, err) < 0)
 		return -1;
-	return train->is_adopted ? 0 : train_record(train, err);
+	return train_record(train, err);
 }
 
 /* Releases the part of the plan that is for the current hosts. */

@@ -16,7 +16,7 @@ struct train;
 int train_plan_open(struct train *train, struct error *err);
 int train_plan_prepare(struct train *train, struct error *err);
 int train_plan_restore(struct train *train, struct error *err);
-/* Adds the plan of an attempt to a request; `text` is as in struct control_plan. */
+/* Adds the plan of an attempt, and what further plans need; `text` is as in struct control_plan. */
 void train_plan_hand_over(const struct train *train, const char *text, struct json *request);
 /* Takes over the plan in such a request from another machine. */
 int train_plan_adopt(struct train *train, const struct json *request, struct error *err);

@@ -17,7 +17,7 @@ struct train_subset {
 	struct job_load *load;
 	struct hosts *hosts; /* those that train */
 	bool elastic;
-	const struct members *members; /* of an elastic run, once it has them */
+	struct members *members; /* of an elastic run, once it has them */
 
 	struct opt_texts names;	  /* of the hosts that train; empty: all */
 	struct hosts all;	  /* of a fixed run; `hosts` borrows their strings */

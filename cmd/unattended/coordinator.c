@@ -1,8 +1,8 @@
 /*
- * The service `coordinator`: runs one attempt of a run on one of its hosts, with the same code as
- * the orchestrator. It cannot start further workers, so after a failure it saves and ends.
+ * The service `coordinator`: drives a run from one of its hosts, with the same code as the
+ * orchestrator. It reaches the hosts through their keepers instead of SSH.
  *
- * The starting machine sends a request and receives this host's address. It then starts the
+ * The starting machine sends a request and receives an invitation (keepers.h). It then starts the
  * keepers, sends the run directory (mirror.h), receives END, and commits with END.
  */
 #include <math.h>
@@ -23,6 +23,7 @@
 #include "cmd/train/train_plan.h"
 #include "cmd/unattended/keepers.h"
 #include "cmd/unattended/mirror.h"
+#include "cmd/unattended/record.h"
 #include "cmd/unattended/services.h"
 #include "cmd/unattended/store.h"
 #include "lib/base/error.h"
@@ -30,7 +31,9 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/elastic/views.h"
-#include "lib/provision/upload/provision_program.h"
+#include "lib/provision/outputs/outputs.h"
+#include "lib/provision/upload/upload_agent.h"
+#include "lib/provision/upload/upload_sources.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/safe_copy.h"
@@ -44,8 +47,10 @@
 #include "lib/system/thread.h"
 #include "runtime/agent/address.h"
 #include "runtime/agent/service.h"
+#include "runtime/job/conflicts.h"
 
 #define PRESENT_S 10.0 /* the starting machine counts as present for so long after a request */
+#define QUORUM_S  8.0  /* and a quorum lasts so long; together less than a follower waits */
 #define LOOK_S	  0.05
 
 #define SPOOL_BYTES (UINT64_C(1) << 30) /* of each log and metrics file */
@@ -53,19 +58,22 @@
 enum { LAST_TRIES = 3 }; /* to copy the final results */
 
 struct coordinator {
-	struct json *request;
+	struct json *request, *invitation;
 	const struct json *record; /* in the request */
 	struct train_flags flags;
 	struct job_load load;
 	struct train train;
 	struct keepers *keepers;
-	struct provision_program *programs; /* [hosts]; only their checksums are set */
+	_Atomic double quorum_time;
+
+	/* For a run that is not elastic. */
 	struct views views;
 	struct supervise_elastic hooks;
 	struct error owned; /* why an owner needs a host; empty: none does */
 
 	/* For the thread that keeps the copy. */
-	struct ssh *second; /* NULL: there is only one host */
+	struct host second_host; /* has only a name; NULL: there is no copy */
+	struct host_session second;
 	struct child copier;
 	struct mirror copy;
 	atomic_bool has_ended;
@@ -88,53 +96,81 @@ static void yield_host(void *arg, const struct host *host, const char *why)
 	kill(getpid(), SIGTERM);
 }
 
-/* Only the starting machine can continue on other hosts. */
-static bool waits_for_hosts(void *arg)
-{
-	const struct coordinator *coordinator = arg;
-
-	return !stop_signal() && (!json_get_text(coordinator->record, "ranks") ||
-				  store_idle(coordinator->train.rundir.path) > PRESENT_S);
-}
-
+/* Nobody may be there to resume a fixed run soon, so its workers keep their weights after a loss.
+ */
 static void adjust_attempt(void *arg, struct attempt *attempt)
 {
 	struct coordinator *coordinator = arg;
+	const struct job *job = &coordinator->load.job;
 	struct launch *launch = &attempt->launched;
 
-	launch->files = NULL;
-	launch->coordinator = json_get_text(coordinator->record, "coordinator");
-	launch->survivors = &coordinator->views.survivors;
-	if (launch->supervise.programs || json_get_bool(coordinator->request, "keeps_state", false))
+	launch->coordinator = coordinator->train.coordinator;
+	if (coordinator->train.elastic)
+		return;
+	if (job_kind(job)->has_checkpoints && job_allows(job, FEATURE(ELASTIC)))
+		launch->survivors = &coordinator->views.survivors;
+	if (launch->supervise.programs || launch->survivors)
 		launch->supervise.elastic = &coordinator->hooks;
 }
 
-/* Saves the workers' weights, and records whether the starting machine should start again. */
-static void end_attempt(void *arg, struct attempt *attempt, bool is_repeated)
+static void end_attempt(void *arg, struct attempt *attempt)
 {
 	struct coordinator *coordinator = arg;
-	const struct host_sessions *sessions = &coordinator->views.survivors.sessions;
-	struct train *train = &coordinator->train;
-	bool is_owned = coordinator->owned.text[0] && attempt->end != SUPERVISE_DONE;
-	bool has_crashed = attempt->end == SUPERVISE_FAILED && attempt->programs.began > 0;
-	SCOPED_JSON struct json *ending = json_object_new();
-	struct json *collected = json_add_object(ending, "collected");
-	struct error err;
 
-	elastic_rescue(train, &coordinator->views);
-	is_repeated |=
-		json_get_text(coordinator->record, "ranks") &&
-		(is_owned || (!stop_signal() && (attempt->end == SUPERVISE_LOST || has_crashed)));
-	if (is_owned) {
+	elastic_rescue(&coordinator->train, &coordinator->views);
+	if (coordinator->owned.text[0] && attempt->end != SUPERVISE_DONE) {
 		attempt->end = SUPERVISE_LOST;
 		attempt->err = coordinator->owned;
 	}
-	json_add_bool(ending, "again", is_repeated);
-	for (size_t i = 0; i < sessions->count; i++)
-		json_add_bool(collected, sessions->entries[i].host->name,
-			      sessions->entries[i].is_collected);
+}
+
+/* The starting machine may reach hosts that have lost their keepers. */
+static void record_ending(void *arg, bool lacks_hosts)
+{
+	struct train *train = &((struct coordinator *)arg)->train;
+	SCOPED_JSON struct json *ending = json_object_new();
+	struct error err;
+
+	json_add_bool(ending, "again", lacks_hosts);
+	if (train->outputs) {
+		outputs_finish(train->outputs, &(struct host_sessions){ 0 }, train->server);
+		outputs_add_collected(train->outputs, json_add_object(ending, "collected"));
+	}
 	if (run_file_write_json(train->rundir.path, RUNDIR_ENDING, ending, &err) < 0)
 		log_warn("%s", err.text);
+}
+
+/* Thread function; see record_margin. */
+static void *watch_quorum(void *arg)
+{
+	for (struct coordinator *coordinator = arg; !coordinator->has_ended; clock_sleep(1))
+		if (!coordinator->second_host.name ||
+		    store_idle(json_get_text(coordinator->record, "store")) < PRESENT_S ||
+		    keepers_reach(coordinator->keepers, coordinator->second_host.name) ||
+		    record_margin(coordinator->record, keepers_reach, coordinator->keepers) > 0)
+			coordinator->quorum_time = clock_now();
+	return NULL;
+}
+
+static const char *check_quorum(void *arg)
+{
+	const struct coordinator *coordinator = arg;
+
+	if (clock_now() < coordinator->quorum_time + QUORUM_S)
+		return NULL;
+	return "the coordinator is cut off from its copy, the starting machine and half of the "
+	       "hosts";
+}
+
+static int take_resize(void *arg, const struct json *request, struct error *err)
+{
+	struct train *train = arg;
+	SCOPED(hosts_release) struct hosts hosts = record_hosts(json_get(request, "members"));
+
+	if (elastic_change(train->elastic, json_get_text(request, "ranks"), &hosts, false, err) < 0)
+		return -1;
+	record_resize(train->rundir.path, request);
+	return 0;
 }
 
 /* Unlike visit_wait, this goes on after a request to stop. */
@@ -153,12 +189,12 @@ static int copy_round(struct coordinator *coordinator, struct error *err)
 	struct child *copier = &coordinator->copier;
 
 	if (!copier->process.ops) {
-		if (await_second(coordinator->second, 2, err) < 0 ||
-		    ssh_start(coordinator->second, "exec \"\" agent copy", &copier->process, err) <
-			    0)
+		if (await_second(coordinator->second.ssh, 2, err) < 0 ||
+		    ssh_start(coordinator->second.ssh, "exec \"\" agent copy", &copier->process,
+			      err) < 0)
 			return -1;
 		*stream = (struct output_stream){ copier->process.out, copier->process.in,
-						  await_second, .arg = coordinator->second };
+						  await_second, .arg = coordinator->second.ssh };
 	}
 	if (mirror_send(&coordinator->copy, err) == 0 && output_receive(stream, err) == OUTPUT_END)
 		return wire_get_u8(&stream->payload);
@@ -222,7 +258,7 @@ static void *tend_store(void *arg)
 	for (int tries_left = LAST_TRIES; tries_left > 0;) {
 		double began = clock_now(), changed = checkpoints_changed(coordinator);
 		bool is_last = coordinator->has_ended;
-		int status = coordinator->second ? update_second(coordinator, &err) : 0;
+		int status = coordinator->second.ssh ? update_second(coordinator, &err) : 0;
 
 		if (is_last)
 			tries_left = status != 0 ? tries_left - 1 : 0;
@@ -241,70 +277,93 @@ static void *tend_store(void *arg)
 	return NULL;
 }
 
-static void take_hosts(struct coordinator *coordinator)
+static void add_target(struct json *targets, struct host_endpoint at)
 {
-	const struct json *list = json_get(coordinator->record, "hosts");
-	struct hosts *hosts = &coordinator->train.hosts;
+	struct json *target = json_add_object(targets, NULL);
 
-	hosts->count = json_size(list);
-	hosts->entries = xcalloc(hosts->count, sizeof(*hosts->entries));
-	for (size_t i = 0; i < hosts->count; i++) {
-		const struct json *ports = json_get(json_at(list, i), "public_ports");
-
-		hosts->entries[i] = (struct host){
-			.public_ports = ports ? json_clone(ports) : NULL,
-			.name = xstrdup(json_get_text(json_at(list, i), "name")),
-			.slots = json_get_count(json_at(list, i), "slots", 1),
-			.connect_timeout_s = STORE_STALL_S,
-		};
-	}
+	json_add_text(target, "address", at.address);
+	json_add_count(target, "port", at.port);
 }
 
-static void open_sessions(struct coordinator *coordinator)
-{
-	const struct hosts *hosts = &coordinator->train.hosts;
-	struct host_sessions *sessions = &coordinator->views.survivors.sessions;
-
-	coordinator->programs = xcalloc(hosts->count, sizeof(*coordinator->programs));
-	sessions->entries = xcalloc(hosts->count, sizeof(*sessions->entries));
-	sessions->count = hosts->count;
-	for (size_t i = 0; i < hosts->count; i++) {
-		const struct json *entry = json_at(json_get(coordinator->record, "hosts"), i);
-
-		snprintf(coordinator->programs[i].checksum, DIGEST_HEX, "%s",
-			 json_get_text(entry, "checksum"));
-		sessions->entries[i] =
-			(struct host_session){ .host = &hosts->entries[i],
-					       .ssh = keepers_session(coordinator->keepers, i),
-					       .program = &coordinator->programs[i],
-					       .cache_dir = xstrdup(json_get_text(entry, "cache")),
-					       .binary = xstrdup(""),
-					       .address = xstrdup("") };
-		if (json_has_text(coordinator->record, "copy", hosts->entries[i].name))
-			coordinator->second = keepers_session(coordinator->keepers, i);
-	}
-}
-
-/* Creates the store, and replies with the address for the keepers. */
+/* Creates the store, and replies with the invitation. */
 static int coordinator_listen(struct coordinator *coordinator, struct error *err)
 {
-	const struct json *record = coordinator->record;
-	SCOPED_JSON struct json *reply = json_object_new();
+	const struct json *record = coordinator->record, *request = coordinator->request;
+	struct json *reply = coordinator->invitation = json_object_new();
+	struct json *targets = json_add_array(reply, "targets");
+	struct hosts *hosts = &coordinator->train.hosts;
+	char key[DIGEST_HEX], secret[DIGEST_HEX];
+	struct host_endpoint own, public;
 	int listener;
 
-	take_hosts(coordinator);
-	if (detach_service(err) < 0 ||
+	if (detach_service(err) < 0 || upload_key(key, err) < 0 || upload_key(secret, err) < 0 ||
 	    store_create(&coordinator->train.rundir, json_get_text(record, "store"),
 			 json_get_text(record, "name"), err) < 0 ||
-	    address_listen(&listener, coordinator->request, reply, err) < 0)
+	    address_listen(&listener, request, reply, err) < 0)
 		return -1;
+	own = (struct host_endpoint){ json_get_text_or(reply, "address", ""),
+				      (uint16_t)json_get_count(reply, "port", 0) };
+	*hosts = record_hosts(json_get(request, "hosts"));
+	public = host_public(&hosts->entries[json_get_count(request, "first", 0)],
+			     json_get_text(request, "public"), own.port);
+	add_target(targets, own);
+	if (public.port && public.address[0] && strcmp(own.address, public.address) != 0)
+		add_target(targets, public);
+	json_add_text(reply, "key", key);
+	json_add_text(reply, "secret", secret);
+	json_copy_member(reply, request, "patience_s");
 	stop_install(true);
-	coordinator->keepers =
-		keepers_new(listener, &coordinator->train.hosts, coordinator->request, err);
-	if (!coordinator->keepers)
+	coordinator->keepers = keepers_new(listener, reply, err);
+	return coordinator->keepers ? service_send(STDOUT_FILENO, json_clone(reply)) : -1;
+}
+
+/* Keepers complete the workers' plans. Planning needs only pretrained weights, from the cache. */
+static void take_files(struct coordinator *coordinator)
+{
+	static struct provision_file program;
+	struct train *train = &coordinator->train;
+	size_t count;
+	SCOPED_FREE char ***paths = job_files(&train->load->job, &count);
+
+	train->files = (struct provision_files){ .entries = &program,
+						 .count = 1,
+						 .ports = train->load->job.params.port,
+						 .sources = upload_sources_new(),
+						 .open = keepers_open,
+						 .open_arg = coordinator->keepers };
+	snprintf(train->files.workdir.id, WORKDIR_ID, "%s",
+		 json_get_text(coordinator->record, "work"));
+	for (size_t i = 0; i < count; i++) {
+		const char *digest =
+			json_get_text(json_get(coordinator->request, "digests"), *paths[i]);
+
+		if (!digest)
+			continue;
+		free(*paths[i]);
+		*paths[i] = xasprintf("%s/../../data/%s", train->rundir.path, digest);
+	}
+}
+
+/* Replaces the hosts of the first attempt by all hosts. Spare ones get their keepers later. */
+static int take_pool(struct coordinator *coordinator, struct error *err)
+{
+	const struct json *list = json_get(coordinator->record, "hosts");
+	struct train *train = &coordinator->train;
+
+	hosts_release(&train->hosts);
+	train->hosts = record_hosts(list);
+	train->subset.elastic = true;
+	coordinator->flags.job.ranks = xstrdup(json_get_text(coordinator->record, "ranks"));
+	if (train_subset_open(&train->subset, false, err) < 0 || elastic_open(train, err) < 0)
 		return -1;
-	open_sessions(coordinator);
-	return service_send(STDOUT_FILENO, TAKE(reply));
+	for (size_t i = 0; i < json_size(list); i++)
+		if (json_get_bool(json_at(list, i), "spare", false))
+			members_lose(train->subset.members, json_get_text(json_at(list, i), "name"),
+				     false, KEEPERS_ABSENT);
+	control_resize(train->server, take_resize, train);
+	control_invitation(train->server, coordinator->invitation);
+	coordinator->quorum_time = clock_now();
+	return thread_start_detached(watch_quorum, coordinator, err);
 }
 
 /* Restores the state in which the starting machine had prepared the attempt. */
@@ -323,8 +382,7 @@ static int coordinator_load(struct coordinator *coordinator, struct error *err)
 	train->privacy.unprotected = json_get_bool(request, "unprotected", false);
 	train->snapshot.source.directory = xstrdup(train->rundir.path);
 	train->coordinator = json_get_text(coordinator->record, "coordinator");
-	snprintf(train->files.workdir.id, WORKDIR_ID, "%s",
-		 json_get_text(coordinator->record, "work"));
+	take_files(coordinator);
 	train_find_checkpoint(train, err);
 	if (train->restore.step != json_get_count(request, "step", 0))
 		return error_prefix(err, "the checkpoint has not arrived intact");
@@ -333,7 +391,15 @@ static int coordinator_load(struct coordinator *coordinator, struct error *err)
 	if (train_plan_adopt(train, request, err) < 0)
 		return -1;
 	train->server = control_server_open(train->rundir.path, log, err);
-	return train->server ? 0 : -1;
+	if (!train->server)
+		return -1;
+	if (json_get_text(coordinator->record, "copy")) {
+		coordinator->second_host.name = xstrdup(json_get_text(coordinator->record, "copy"));
+		coordinator->second.host = &coordinator->second_host;
+		if (keepers_open(coordinator->keepers, &coordinator->second, err) < 0)
+			return -1;
+	}
+	return json_get_text(coordinator->record, "ranks") ? take_pool(coordinator, err) : 0;
 }
 
 static int limit_handover(void *arg, double seconds, struct error *err)
@@ -373,6 +439,7 @@ static int coordinator_run(struct coordinator *coordinator, struct error *err)
 		return -1;
 	detach_begun("started", "/dev/null");
 	train_launch(train);
+	elastic_free(train->elastic);
 	views_release(&coordinator->views);
 	coordinator->has_ended = true;
 	pthread_join(thread, NULL);
@@ -395,14 +462,17 @@ int coordinator_main(void)
 				      .grace_s = json_get_real(coordinator.record, "grace_s", 0),
 				      .alert_s = json_get_real(request, "alert_s", 0),
 				      .patience_s = json_get_real(request, "patience_s", 0) };
-	coordinator.load = (struct job_load){ .trained = true, .recorded = true, .alone = true };
+	coordinator.load = (struct job_load){
+		.trained = true, .recorded = true, .alone = true, .described = true
+	};
 	coordinator.hooks = (struct supervise_elastic){ .lost = ignore_loss,
 							.owned = yield_host,
-							.waits = waits_for_hosts,
+
 							.arg = &coordinator };
 	coordinator.train = (struct train){ .flags = &coordinator.flags,
 					    .load = &coordinator.load,
-					    .hooks = { adjust_attempt, end_attempt, &coordinator },
+					    .hooks = { adjust_attempt, end_attempt, check_quorum,
+						       record_ending, &coordinator },
 					    .is_adopted = true };
 	file_keep_user_umask((unsigned)json_get_count(request, "umask", 077));
 	status = coordinator_listen(&coordinator, &err) < 0 ||

@@ -247,21 +247,29 @@ void ending_collect(struct ending *ending)
 		log_warn("%s", err.text);
 }
 
+static bool driver_continues(struct driver *driver, const struct ending *ending)
+{
+	uint64_t saved = json_get_count(ending->result, "checkpoint_step", 0);
+
+	driver->elastic = true;
+	driver->restarts = json_get_text(ending->record, "command");
+	driver->max_restarts = json_get_count(ending->record, "restarts", 0);
+	driver_report(driver, &(struct driver_attempt){ .end = SUPERVISE_LOST,
+							.began = true,
+							.step = saved,
+							.saved = saved });
+	return !driver->ended;
+}
+
 /* `resume` continues a run that it finds unfinished, whatever has ended it. */
 static bool continues(const struct ending *ending)
 {
 	struct follow *follow = ending->follow;
-	uint64_t saved = json_get_count(ending->result, "checkpoint_step", 0);
 
-	follow->tries = saved > follow->saved && !json_get(ending->result, "command")
-				? 0
-				: follow->tries + 1;
-	follow->saved = saved;
 	if (ending->is_stopped || !ending->is_ours)
 		return !ending->is_stopped && ending->is_absent && follow->mode == FOLLOW_CHANGED;
 	if (ending->was_live)
-		return ending->is_repeated &&
-		       follow->tries <= json_get_count(ending->record, "restarts", 0);
+		return ending->is_repeated && driver_continues(&follow->driver, ending);
 	return follow->mode == FOLLOW_CHANGED ||
 	       (follow->mode == FOLLOW_RESUMED && !summary_is_done(ending->result));
 }

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "lib/elastic/driver.h"
 #include "lib/rundir/rundir.h"
 
 struct error;
@@ -24,10 +25,9 @@ struct follow {
 	enum follow_mode mode;
 
 	bool is_detached;
-	bool has_skipped; /* lines of the coordinator's log, such as evaluations */
-	bool again;	  /* out: the run has ended, and the caller should resume it */
-	uint64_t saved;	  /* step of the newest checkpoint */
-	unsigned tries;	  /* attempts since then */
+	bool has_skipped;     /* lines of the coordinator's log, such as evaluations */
+	bool again;	      /* out: the run has ended, and the caller should resume it */
+	struct driver driver; /* each handover is one of its attempts */
 };
 
 /* The caller sets the first block, which borrows. */
@@ -48,7 +48,7 @@ struct ending {
 	int signal;	      /* that this process has received; 0: none */
 	struct json *result;  /* owned; NULL unless the coordinator has sent it */
 
-	bool is_repeated; /* the run should continue with another attempt */
+	bool is_repeated; /* the hosts have ended the run, but this machine may continue it */
 	bool is_ours;	  /* this machine has removed it from the hosts, so no other continues it */
 };
 

@@ -13,6 +13,8 @@
 #include "cmd/train/summary.h"
 #include "cmd/train/train.h"
 #include "cmd/unattended/ending.h"
+#include "cmd/unattended/record.h"
+#include "cmd/unattended/recruiter.h"
 #include "cmd/unattended/visit.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -53,6 +55,7 @@ struct follower {
 	struct json *record;
 	struct hosts hosts;
 	struct heartbeat *heartbeat; /* serves control clients during connections */
+	struct recruiter recruiter;
 	struct visit visit;
 	struct child watch; /* the agent of that name */
 	struct live_view view;
@@ -161,14 +164,6 @@ static void request_stop(void *arg, double grace_s, bool now)
 	follower->stop_time = clock_now();
 }
 
-static int refuse_resize(void *arg, const struct json *question, struct error *err)
-{
-	(void)arg;
-	(void)question;
-	return error_set(err, "an unattended run cannot be resized; stop it, then resume it with "
-			      "different --hosts");
-}
-
 /* Closing the terminal or shutting down must not stop the run, so only Ctrl-C does. */
 static void take_signals(struct follower *follower)
 {
@@ -216,6 +211,7 @@ static void take_message(struct follower *follower, struct json *message)
 	const char *alert = follower->alerts.command;
 
 	if (json_has_text(message, "kind", "status")) {
+		recruiter_update(&follower->recruiter, message);
 		json_free(follower->status);
 		follower->status = json_clone(message);
 		if (is_silent(follower) && !json_get(message, "stale"))
@@ -450,6 +446,29 @@ static enum finding visit_host(struct follower *follower, const char *role)
 	return found;
 }
 
+static bool is_other_reachable(void *arg, const char *name)
+{
+	const struct follower *follower = arg;
+	SCOPED(visit_end) struct visit visit = { 0 };
+
+	return !json_has_text(follower->record, "coordinator", name) &&
+	       visit_begin(&visit, &follower->hosts, name, IGNORE_ERROR) == 0;
+}
+
+/* A coordinator that is out of reach may be training with most of the hosts. */
+static bool may_replace(struct follower *follower)
+{
+	long margin;
+
+	if (run_file_exists(follower->follow->rundir.path, RUNDIR_RESULT) ||
+	    (follower->follow->mode == FOLLOW_CHANGED && follower->flags->job.hosts))
+		return true;
+	heartbeat_away(follower->heartbeat);
+	margin = record_margin(follower->record, is_other_reachable, follower);
+	heartbeat_back(follower->heartbeat);
+	return margin >= 0;
+}
+
 /* The copy may be older, so the coordinator gets another try before the copy counts as final. */
 static enum finding visit_both(struct follower *follower)
 {
@@ -466,6 +485,8 @@ static enum finding visit_both(struct follower *follower)
 	if (second != FOUND_ENDED)
 		return second == FOUND_ABSENT ? first : second;
 	first = first == FOUND_NOTHING ? visit_host(follower, "coordinator") : first;
+	if (first == FOUND_NOTHING && !may_replace(follower))
+		return first;
 	follower->from_copy = first < FOUND_LIVE;
 	return follower->from_copy ? second : first;
 }
@@ -494,8 +515,23 @@ static enum finding follow_hosts(struct follower *follower)
 		if (is_gone(follower))
 			continue; /* one more try to stop the run, with its own hosts */
 		hosts_release(&follower->hosts);
-		run_file_hosts(&follower->hosts, follow->rundir.path, RUNDIR_HOSTS, &follower->why);
+		follower->hosts = visit_hosts(follow->rundir.path);
 	}
+}
+
+/* A resize may add hosts, which must be cleaned up too. */
+static enum finding follow_recruiting(struct follower *follower)
+{
+	const char *dir = follower->follow->rundir.path;
+	enum finding found = follow_hosts(follower);
+	SCOPED_JSON struct json *record = run_file_json(dir, RUNDIR_UNATTENDED);
+
+	control_resize(follower->follow->server, NULL, NULL);
+	recruiter_release(&follower->recruiter);
+	json_copy_member(follower->record, record, "hosts");
+	hosts_release(&follower->hosts);
+	follower->hosts = visit_hosts(dir);
+	return found;
 }
 
 /* Explains why this process ends although the run may not have. Returns the exit status. */
@@ -545,10 +581,11 @@ static int follow_open(struct follower *follower, struct error *err)
 	follower->record = ending_read_record(dir, err);
 	if (!follower->record || mirror_commit(dir, err) < 0)
 		return -1;
+	follower->recruiter.record = follower->record;
 	file_size(&follower->logged, theirs, err);
 	terminal_unblock();
 	runs_enter(dir, NULL, err);
-	run_file_hosts(&follower->hosts, dir, RUNDIR_HOSTS, err); /* else SSH knows the names */
+	follower->hosts = visit_hosts(dir);
 	follower->on_end = ending_command(flags->notify, follower->record, "notify");
 	alerts->command = ending_command(flags->alert, follower->record, "alert");
 	alerts->after_s = flags->alert_s > 0 ? flags->alert_s
@@ -561,7 +598,7 @@ static int follow_open(struct follower *follower, struct error *err)
 	follower->status_time = clock_wall();
 	control_handlers(follow->server,
 			 &(struct control_handlers){ report_status, request_stop, follower });
-	control_resize(follow->server, refuse_resize, NULL);
+	control_resize(follow->server, recruiter_resize, &follower->recruiter);
 	live_view_open(&follower->view, &follower->flags->common, !follower->flags->detach);
 	follower->heartbeat = heartbeat_new(NULL, &no_workers, follow->server, err);
 	return follower->heartbeat ? 0 : -1;
@@ -599,7 +636,10 @@ static int follow_finish(struct follower *follower, enum finding found, const st
 
 int follow_run(struct follow *follow, const struct train_flags *flags, const struct train *train)
 {
-	struct follower follower = { .follow = follow, .flags = flags, .reached = clock_now() };
+	struct follower follower = { .follow = follow,
+				     .flags = flags,
+				     .reached = clock_now(),
+				     .recruiter = { &follow->rundir, .train = train } };
 	enum finding found;
 	struct error err;
 	int status = EXIT_FAILED;
@@ -607,7 +647,7 @@ int follow_run(struct follow *follow, const struct train_flags *flags, const str
 	follow->again = false;
 	if (follow_open(&follower, &err) < 0) {
 		log_error("%s", err.text);
-	} else if ((found = follow_hosts(&follower)) == FOUND_ABSENT || found == FOUND_ENDED) {
+	} else if ((found = follow_recruiting(&follower)) == FOUND_ABSENT || found == FOUND_ENDED) {
 		status = follow_finish(&follower, found, train);
 	} else if (!follower.was_found && !follower.signal && follow->mode == FOLLOW_CHANGED &&
 		   flags->job.hosts && !is_gone(&follower)) {

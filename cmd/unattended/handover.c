@@ -1,4 +1,4 @@
-/* Hands an attempt over to a coordinator on one of its hosts. */
+/* Hands a run over to a coordinator on one of its hosts. */
 #define _DEFAULT_SOURCE /* realpath */
 #include "cmd/unattended/handover.h"
 
@@ -12,6 +12,7 @@
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/unattended/keepers.h"
+#include "cmd/unattended/record.h"
 #include "cmd/unattended/store.h"
 #include "cmd/unattended/visit.h"
 #include "lib/base/error.h"
@@ -25,6 +26,7 @@
 #include "lib/provision/outputs/outputs.h"
 #include "lib/provision/upload/provision_program.h"
 #include "lib/provision/upload/upload_agent.h"
+#include "lib/provision/upload/upload_sources.h"
 #include "lib/rundir/run_file.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
@@ -34,41 +36,75 @@
 #include "lib/system/log.h"
 #include "lib/system/sock.h"
 #include "lib/system/stop.h"
-#include "runtime/job/conflicts.h"
 
 #define ABANDON_S  (72 * 3600.0) /* longer than a weekend */
 #define PATIENCE_S 600.0
 #define EXIT_S	   2.0
 #define REPLY_S	   60.0
 
-enum { CANDIDATES = 4, TRIES = 3 };
+enum { CANDIDATES = 4 };
 
 struct handover {
 	struct attempt *attempt;
 	struct host_sessions *sessions;
-	const struct buf *plans; /* [sessions->count] */
 	size_t first, second;	 /* hosts of the coordinator and of the copy; equal: no copy */
 	struct json *record;	 /* as in RUNDIR_UNATTENDED */
-	char key[DIGEST_HEX], secret[DIGEST_HEX]; /* for all hosts; for the coordinator alone */
-	struct json *targets;			  /* addresses of the coordinator */
+	struct json *invitation; /* see keepers_new */
+	struct handover_join join;
 	struct agent coordinator;
 };
 
-static void add_hosts(struct json *record, const struct host_sessions *sessions)
+static bool is_training(const struct train *train, const struct host *host)
+{
+	for (size_t i = 0; i < train->hosts.count; i++)
+		if (strcmp(train->hosts.entries[i].name, host->name) == 0)
+			return true;
+	return false;
+}
+
+/* A host that is already lost gets neither a keeper nor a vote. */
+static void add_hosts(struct json *record, const struct train *train)
 {
 	struct json *list = json_add_array(record, "hosts");
 
-	for (size_t i = 0; i < sessions->count; i++) {
-		const struct host_session *session = &sessions->entries[i];
-		struct json *entry = json_add_object(list, NULL);
+	for (size_t i = 0; !train->pool && i < train->hosts.count; i++)
+		record_add_host(list, &train->hosts.entries[i]);
+	for (size_t i = 0; train->pool && i < train->pool->members.count; i++) {
+		const struct elastic_member *member = &train->pool->members.entries[i];
+		const struct host *host = &member->host;
+		struct json *entry = record_add_host(list, host);
 
-		json_add_text(entry, "name", session->host->name);
-		json_add_count(entry, "slots", session->host->slots);
-		if (session->host->public_ports)
-			json_add(entry, "public_ports", json_clone(session->host->public_ports));
-		json_add_text(entry, "cache", session->cache_dir);
-		json_add_text(entry, "checksum", session->program->checksum);
+		json_add_bool(entry, "spare", !is_training(train, host));
+		json_add_bool(entry, "votes",
+			      is_training(train, host) || !member->losses || host->owner.given);
 	}
+}
+
+void handover_digest(char out[DIGEST_HEX], const struct train *train)
+{
+	struct digest *digest = digest_begin();
+
+	for (size_t i = 0; i < train->files.count; i++)
+		digest_add(digest, train->files.entries[i].digest,
+			   strlen(train->files.entries[i].digest));
+	digest_end(digest, out);
+}
+
+/* A copy of a run directory is another run. */
+static int make_id(char id[DIGEST_HEX], const struct rundir *rundir, struct error *err)
+{
+	SCOPED_JSON struct json *before = run_file_json(rundir->path, RUNDIR_UNATTENDED);
+	SCOPED_FREE char *directory = rundir_id(rundir);
+	char random[DIGEST_HEX], run[STORE_RUN_DIGITS + 1] = "";
+	unsigned count = 0;
+
+	if (upload_key(random, err) < 0)
+		return -1;
+	if (json_has_text(before, "directory", directory))
+		sscanf(json_get_text_or(before, "id", ""), "%10[0-9a-f]%3x", run, &count);
+	snprintf(id, DIGEST_HEX, "%.10s%03x%.3s", count ? run : random, (count + 1) & 0xfff,
+		 random + STORE_RUN_DIGITS);
+	return 0;
 }
 
 /* Has nothing that the hosts may not see. */
@@ -79,8 +115,10 @@ static struct json *record_new(const struct handover *handover, const char *id)
 	const struct host_session *first = &handover->sessions->entries[handover->first];
 	const struct host_session *second = &handover->sessions->entries[handover->second];
 	SCOPED_FREE char *store = store_path(first->cache_dir, id, false);
-	SCOPED_FREE char *dir = realpath(train->rundir.path, NULL);
+	SCOPED_FREE char *dir = realpath(train->rundir.path, NULL),
+			 *directory = rundir_id(&train->rundir);
 	struct json *record = json_object_new(), *extra;
+	char files[DIGEST_HEX];
 
 	json_add_bool(record, "pending", true);
 	json_add_text(record, "id", id);
@@ -89,10 +127,14 @@ static struct json *record_new(const struct handover *handover, const char *id)
 	json_add_text(record, "coordinator", first->host->name);
 	json_add_text(record, "copy", second == first ? NULL : second->host->name);
 	json_add_text(record, "store", store);
-	add_hosts(record, handover->sessions);
+	add_hosts(record, train);
+	json_add_text(record, "directory", directory);
+	handover_digest(files, train);
+	json_add_text(record, "files", files);
+	json_add_bool(record, "trained", train->load->trained);
 	json_add_text(record, "ranks", train->flags->job.ranks);
 	json_add_text(record, "command", train->load->command);
-	json_add_count(record, "restarts", train->load->command ? params->max_restarts : TRIES);
+	json_add_count(record, "restarts", params->max_restarts);
 	json_add_count(record, "keep", params->checkpoint_keep);
 	json_add_real(record, "abandon_s", train->flags->abandon_s);
 	json_add_real(record, "grace_s", train->flags->grace_s);
@@ -121,39 +163,24 @@ static const char *choose_ports(const struct host *host, const char *usual)
 	return count > host->slots ? ports : "0";
 }
 
-static void add_target(struct json *targets, struct host_endpoint at)
-{
-	struct json *target = json_add_object(targets, NULL);
-
-	json_add_text(target, "address", at.address);
-	json_add_count(target, "port", at.port);
-}
-
-static struct json *targets_new(const struct host_sessions *sessions, size_t i,
-				const struct json *reply)
-{
-	struct host_endpoint own = { json_get_text_or(reply, "address", ""),
-				     (uint16_t)json_get_count(reply, "port", 0) };
-	struct host_endpoint public =
-		host_public(sessions->entries[i].host, addresses_dialled(sessions, i), own.port);
-	struct json *targets = json_array_new();
-
-	add_target(targets, own);
-	if (public.port && public.address[0] && strcmp(own.address, public.address) != 0)
-		add_target(targets, public);
-	return targets;
-}
-
 static struct json *request_new(const struct handover *handover)
 {
 	const struct host *host = handover->sessions->entries[handover->first].host;
 	const struct attempt *attempt = handover->attempt;
 	const struct train *train = attempt->train;
-	struct json *request = json_object_new();
+	struct json *request = json_object_new(), *digests = json_add_object(request, "digests");
+	struct json *hosts = json_add_array(request, "hosts");
 
 	json_add(request, "record", json_clone(handover->record));
-	json_add_text(request, "secret", handover->secret);
-	json_add_text(request, "key", handover->key);
+	json_add_text(request, "public",
+		      host_public(host, addresses_dialled(handover->sessions, handover->first), 0)
+			      .address);
+	json_add_count(request, "first", handover->first);
+	for (size_t i = 0; i < train->hosts.count; i++)
+		record_add_host(hosts, &train->hosts.entries[i]);
+	for (size_t i = 1; i < train->files.count && train->load->job.base; i++)
+		json_add_text(digests, train->files.entries[i].path,
+			      train->files.entries[i].digest);
 	json_add_text(request, "network", host->network ? host->network : "");
 	json_add_text(request, "data_addr", host->data_addr ? host->data_addr : "");
 	json_add_text(request, "ports", choose_ports(host, train->files.ports));
@@ -161,42 +188,57 @@ static struct json *request_new(const struct handover *handover)
 	json_add_count(request, "step", train->restore_dir ? train->restore.step : 0);
 	json_add_count(request, "best_step", train->restore.best.step);
 	json_add_bool(request, "unprotected", train->privacy.unprotected);
-	json_add_bool(request, "keeps_state", attempt->launched.handover.keeps_state);
-	json_add_real(request, "patience_s", attempt->launched.handover.patience_s);
+	json_add_real(request, "patience_s",
+		      train->flags->patience_s > 0 ? train->flags->patience_s : PATIENCE_S);
 	json_add_real(request, "alert_s", train->flags->alert_s);
 	json_add_count(request, "umask", 0777 & ~file_user_mode(0777));
 	return request;
 }
 
-static int start_keeper(void *arg, size_t i, struct error *err)
+static struct json *keeper_request(const struct handover_join *join,
+				   const struct host_session *session)
 {
-	const struct handover *handover = arg;
-	const struct train *train = handover->attempt->train;
-	struct host_session *session = &handover->sessions->entries[i];
+	const struct train *train = join->train;
+	const char *name = session->host->name;
 	SCOPED_FREE char *workdir = workdir_path(session->cache_dir, train->files.workdir.id);
 	SCOPED_FREE char *store =
-		store_path(session->cache_dir, json_get_text(handover->record, "id"), true);
-	SCOPED_JSON struct json *request = json_object_new(), *reply = NULL;
-	struct agent keeper = { .child = { .stop = stop_flag(), .input.secret = true } };
-	double deadline = clock_now() + REPLY_S;
+		store_path(session->cache_dir, json_get_text(join->record, "id"), true);
+	struct json *request = json_object_new(), *hello = json_add_object(request, "hello");
 	char token[DIGEST_HEX];
 
-	keepers_token(token, handover->secret, i);
-	json_add_count(request, "index", i);
-	json_add_text(request, "token", token);
-	json_add_text(request, "key", handover->key);
-	json_add(request, "targets", json_clone(handover->targets));
-	json_add_real(request, "patience_s", handover->attempt->launched.handover.patience_s);
-	json_add_text(request, "workdir", train->outputs ? workdir : "");
+	keepers_token(token, json_get_text_or(join->invitation, "secret", ""), name);
+	json_add_text(hello, "host", name);
+	json_add_text(hello, "token", token);
+	json_add_text(hello, "cache", session->cache_dir);
+	json_add_text(hello, "checksum", session->program->checksum);
+	json_copy_member(request, join->invitation, "key");
+	json_copy_member(request, join->invitation, "targets");
+	json_copy_member(request, join->invitation, "patience_s");
+	if (json_get_text(join->record, "ranks"))
+		json_add_real(request, "linger_s", json_get_real(join->record, "abandon_s", 0));
+	json_add_text(request, "workdir", job_has_outputs(&train->load->job) ? workdir : "");
 	json_add_text(request, "marked", provision_archive(&train->files) ? workdir : NULL);
-	json_add_text(request, "store",
-		      i == handover->second && i != handover->first ? store : NULL);
-	json_copy_member(request, handover->record, "name");
-	json_add_count(request, "plan_bytes", handover->plans[i].length);
+	json_add_text(request, "store", json_has_text(join->record, "copy", name) ? store : NULL);
+	json_copy_member(request, join->record, "name");
+	return request;
+}
+
+static int start_keeper(const struct handover_join *join, const struct host_sessions *sessions,
+			size_t i, struct error *err)
+{
+	struct host_session *session = &sessions->entries[i];
+	SCOPED_JSON struct json *request = keeper_request(join, session), *reply = NULL;
+	struct agent keeper = { .child = { .stop = join->stop, .input.secret = true } };
+	SCOPED_BUF struct buf recipe = { 0 }, plan = { 0 };
+	double deadline = clock_now() + REPLY_S;
+
+	settings_print(&join->train->load->resolved, &recipe);
+	launch_put_constant(&plan, buf_text(&recipe), &join->train->files, sessions, i);
+	json_add_count(request, "plan_bytes", plan.length);
 	if (agent_start(&keeper, session, "keeper", err) == 0 &&
 	    agent_await_greeting(&keeper, deadline, err) == 0) {
 		agent_send(&keeper, request);
-		buf_add(&keeper.child.input, handover->plans[i].data, handover->plans[i].length);
+		buf_add(&keeper.child.input, plan.data, plan.length);
 		reply = agent_receive(&keeper, deadline, err);
 	}
 	agent_release(&keeper);
@@ -205,7 +247,51 @@ static int start_keeper(void *arg, size_t i, struct error *err)
 	if (reply)
 		error_set(err, "%s", json_get_text(reply, "error"));
 	return error_prefix(err, "'%s' cannot join '%s'", session->host->name,
-			    json_get_text(handover->record, "coordinator"));
+			    json_get_text(join->record, "coordinator"));
+}
+
+/* Kills the processes of earlier handovers, such as a coordinator that was cut off. */
+int handover_join(const struct handover_join *join, const struct host *host, struct error *err)
+{
+	struct provision_files files = join->train->files;
+	struct host copy = *host;
+	SCOPED(host_session_release)
+	struct host_session session = { .mark = json_get_text(join->record, "mark"),
+					.rundir = json_get_text(join->record, "directory") };
+	struct host_sessions one = { .entries = &session,
+				     .stop = join->stop,
+				     .again = !json_has_text(join->record, "coordinator",
+							     host->name) };
+	int status = 0;
+
+	if (host->local)
+		return error_set(err, "this machine cannot train in an unattended run");
+	files.sources = upload_sources_new();
+	provision_hosts(&one, &(struct hosts){ &copy, .count = 1 }, &files, 1, &status, err);
+	upload_sources_free(files.sources);
+	if (status < 0)
+		return -1;
+	session.address = ssh_server_address(session.ssh);
+	return start_keeper(join, &one, 0, err);
+}
+
+static int join_training(void *arg, size_t i, struct error *err)
+{
+	const struct handover *handover = arg;
+
+	return start_keeper(&handover->join, handover->sessions, i, err);
+}
+
+static void join_spare(void *arg, size_t i)
+{
+	const struct handover_join *join = arg;
+	const struct json *entry = json_at(json_get(join->record, "hosts"), i);
+	struct error err;
+
+	if (json_get_bool(entry, "spare", false) && json_get_bool(entry, "votes", false) &&
+	    handover_join(join, &join->train->pool->members.entries[i].host, &err) < 0)
+		log_warn("%s; that host can join only while this machine follows the run",
+			 err.text);
 }
 
 /* Replaces the error by the coordinator's own, if it has one. */
@@ -226,31 +312,31 @@ static int explain_failure(struct handover *handover, struct error *err)
 static int connect_hosts(struct handover *handover, struct error *err)
 {
 	struct host_session *session = &handover->sessions->entries[handover->first];
-	SCOPED_JSON struct json *request = NULL, *reply = NULL;
+	SCOPED_JSON struct json *request = NULL;
 	char id[DIGEST_HEX];
 
-	if (upload_key(handover->key, err) < 0 || upload_key(handover->secret, err) < 0 ||
-	    upload_key(id, err) < 0)
+	if (make_id(id, &handover->attempt->train->rundir, err) < 0)
 		return -1;
-	id[16] = '\0';
 	handover->record = record_new(handover, id);
 	request = request_new(handover);
 	handover->coordinator.child.stop = stop_flag();
 	if (agent_start(&handover->coordinator, session, "coordinator", err) < 0)
 		return -1;
-	reply = agent_call(&handover->coordinator, request, clock_now() + REPLY_S, err);
-	if (!reply)
+	handover->invitation =
+		agent_call(&handover->coordinator, request, clock_now() + REPLY_S, err);
+	if (!handover->invitation)
 		return explain_failure(handover, err);
-	handover->targets = targets_new(handover->sessions, handover->first, reply);
+	handover->join = (struct handover_join){ handover->attempt->train, handover->record,
+						 handover->invitation, stop_flag() };
 	return fanout_all(handover->sessions->count, handover->attempt->launched.fanout,
-			  start_keeper, handover, stop_flag(), err);
+			  join_training, handover, stop_flag(), err);
 }
 
 static void disconnect_hosts(struct handover *handover)
 {
 	agent_release(&handover->coordinator);
 	json_free(TAKE(handover->record));
-	json_free(TAKE(handover->targets));
+	json_free(TAKE(handover->invitation));
 }
 
 static void select_checkpoint(struct mirror *mirror, uint64_t step)
@@ -297,6 +383,9 @@ static int transfer(struct handover *handover, struct error *err)
 		return -1;
 	output_send(&mirror.stream, OUTPUT_END, NULL, err); /* following shows if it has arrived */
 	child_wait(&handover->coordinator.child, clock_now() + REPLY_S);
+	if (train->pool)
+		fanout_each(train->pool->members.count, train->flags->fanout, join_spare,
+			    &handover->join);
 	return 1;
 }
 
@@ -325,19 +414,22 @@ static int check_hosts(const struct host_sessions *sessions, struct error *err)
 	return 0;
 }
 
-/* A host that all others can connect to becomes the coordinator. */
-static int hand_over(void *arg, struct host_sessions *sessions, const struct buf *plans,
-		     struct error *err)
+/* A host that all others can connect to becomes the coordinator, if possible one without an owner.
+ */
+static int hand_over(void *arg, struct host_sessions *sessions, struct error *err)
 {
-	struct handover handover = { .attempt = arg, .sessions = sessions, .plans = plans };
+	struct handover handover = { .attempt = arg, .sessions = sessions };
 	struct train *train = handover.attempt->train;
 	struct error why;
 	bool is_possible = check_hosts(sessions, &why) == 0;
+	size_t owned = 0;
 	int status = 0;
 
+	while (owned < sessions->count && sessions->entries[owned].host->owner.given)
+		owned++;
 	for (size_t i = 0; is_possible && !status && i < sessions->count && i < CANDIDATES; i++) {
-		handover.first = i;
-		handover.second = i == 0 && sessions->count > 1;
+		handover.first = (owned + i) % sessions->count;
+		handover.second = handover.first == 0 && sessions->count > 1;
 		if (connect_hosts(&handover, i == 0 ? &why : err) == 0)
 			status = transfer(&handover, err);
 		else if (stop_signal())
@@ -361,16 +453,8 @@ static int hand_over(void *arg, struct host_sessions *sessions, const struct buf
 
 static void prepare_attempt(void *arg, struct attempt *attempt)
 {
-	const struct train *train = arg;
-	const struct job *job = &train->load->job;
-
-	attempt->launched.handover = (struct launch_handover){
-		.start = hand_over,
-		.arg = attempt,
-		.keeps_state = job_kind(job)->has_checkpoints &&
-			       conflicts_check(job, FEATURE(ELASTIC), IGNORE_ERROR) == 0,
-		.patience_s = train->flags->patience_s > 0 ? train->flags->patience_s : PATIENCE_S,
-	};
+	(void)arg;
+	attempt->launched.handover = (struct launch_handover){ .start = hand_over, .arg = attempt };
 }
 
 void handover_enable(struct train *train, struct train_flags *flags, const char *run_dir)

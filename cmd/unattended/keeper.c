@@ -2,9 +2,10 @@
  * The service `keeper`: starts processes on this host for the coordinator, in place of SSH. It
  * keeps one spare connection to the coordinator, which becomes the tunnel of the next process.
  *
- * The coordinator gets no login. The workers' plans come from the starting machine, and the agents
- * are confined to the run (runtime/agent/confinement.h).
+ * The coordinator gets no login. The variables come from the starting machine, and workers and
+ * agents are confined to the run (runtime/agent/confinement.h).
  */
+#include <errno.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -19,12 +20,11 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/protocol/control.h"
 #include "lib/provision/connection/workdir.h"
 #include "lib/rundir/rundir.h"
-#include "lib/system/child.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/process.h"
 #include "lib/system/sock.h"
 #include "lib/system/thread.h"
 #include "runtime/agent/cache_link.h"
@@ -36,47 +36,48 @@
 #define CONNECT_S 4.0
 #define EXIT_S	  1.0 /* for a process whose streams have ended */
 #define RETRY_S	  0.2
+#define SPARE_S	  10.0 /* outage after which the spare connection is replaced */
 #define FOREVER_S 1e7
 
 struct keeper {
 	struct json *request;
 	struct tls_setup *setup;
-	struct control_reader plans; /* of the workers that have not started */
-	struct rundir store;	     /* zeroed unless this host keeps the copy */
-	size_t target;		     /* the coordinator's address to try first */
-	atomic_int running;	     /* processes */
+	struct rundir store; /* zeroed unless this host keeps the copy */
+	size_t target;	     /* the coordinator's address to try first */
+	double until;	     /* it dials until then, even without processes */
+	atomic_int running;  /* processes */
 };
 
 struct task {
 	struct keeper *keeper;
 	struct cache_link *link;
-	char *service;	    /* NULL: a worker */
-	struct child child; /* its input is the worker's plan */
+	char *service; /* NULL: a worker */
+	struct process process;
 };
 
 static struct cache_link *keeper_dial(struct keeper *keeper, struct error *err)
 {
 	const struct json *targets = json_get(keeper->request, "targets");
 	struct cache_link *link = NULL;
-	struct json *hello;
 	int fd;
 
 	for (size_t i = 0; i < json_size(targets) && !link; i++) {
 		const struct json *target = json_at(targets, keeper->target % json_size(targets));
 		double deadline = clock_now() + CONNECT_S;
 
+		errno = 0;
 		if (sock_connect(&fd, json_get_text(target, "address"),
 				 (uint16_t)json_get_count(target, "port", 0), deadline, err) == 0)
 			link = cache_link_new(fd, keeper->setup, true, deadline + CONNECT_S, err);
+		else if (errno == ECONNREFUSED && i == 0) /* the coordinator has ended */
+			keeper->until = 0;
 		keeper->target += !link;
 	}
 	if (!link)
 		return NULL;
-	sock_watch(link->fd, json_get_real(keeper->request, "patience_s", 0));
-	hello = json_object_new();
-	json_copy_member(hello, keeper->request, "index");
-	json_copy_member(hello, keeper->request, "token");
-	cache_link_send(link, hello, err); /* the next read fails too */
+	sock_watch(link->fd, SPARE_S);
+	cache_link_send(link, json_clone(json_get(keeper->request, "hello")),
+			err); /* the next read fails too */
 	return link;
 }
 
@@ -97,7 +98,7 @@ static void *task_main(void *arg)
 {
 	char program[] = "/proc/self/exe", worker[] = "worker", agent[] = "agent";
 	struct task *task = arg;
-	struct process *process = &task->child.process;
+	struct process *process = &task->process;
 	char *argv[] = { program, task->service ? agent : worker, task->service, NULL };
 	struct json *reply = json_object_new();
 	struct error err;
@@ -105,8 +106,6 @@ static void *task_main(void *arg)
 
 	json_add_text(reply, "error", status < 0 ? err.text : "");
 	if (cache_link_send(task->link, reply, &err) == 0 && status == 0) {
-		for (child_send(&task->child); task->child.input.length; child_send(&task->child))
-			clock_sleep(RETRY_S / 100);
 		tunnel_run(&(struct tunnel){ task->link,
 					     { &process->in, &process->out, &process->err },
 					     .has_process = true,
@@ -115,7 +114,7 @@ static void *task_main(void *arg)
 		file_close(&process->in);
 		cache_link_send(task->link, report_exit(process), &err);
 	}
-	child_release(&task->child);
+	process_release(process);
 	/* Closing a socket with unread input would discard the last output. */
 	sock_end(task->link->fd);
 	while (tls_read(task->link->tls, err.text, sizeof(err.text), &err) >= 0)
@@ -130,15 +129,13 @@ static void *task_main(void *arg)
 /* Fills in the task, if the coordinator may start `command`. */
 static bool task_allow(struct task *task, const char *command)
 {
-	struct keeper *keeper = task->keeper;
-	struct control_frame plan;
+	static const char *const agents[] = { "agent relay", "agent outputs", "agent cache",
+					      "agent owner", "agent copy" };
 
-	if (strcmp(command, "worker") == 0 && control_next(&keeper->plans, &plan, IGNORE_ERROR) > 0)
-		control_put(&task->child.input, plan.type, plan.rank, plan.payload, plan.length);
-	else if (strcmp(command, "agent relay") == 0 || strcmp(command, "agent outputs") == 0 ||
-		 (strcmp(command, "agent copy") == 0 && keeper->store.path))
-		task->service = xstrdup(strchr(command, ' ') + 1);
-	return task->service || task->child.input.length;
+	for (size_t i = 0; i < ARRAY_SIZE(agents); i++)
+		if (strcmp(command, agents[i]) == 0)
+			task->service = xstrdup(strchr(command, ' ') + 1);
+	return task->service || strcmp(command, "worker") == 0;
 }
 
 /* Returns true if a thread has taken over the connection. */
@@ -146,12 +143,12 @@ static bool task_start(struct keeper *keeper, struct cache_link *link, const cha
 {
 	struct task *task = xcalloc(1, sizeof(*task));
 
-	*task = (struct task){ .keeper = keeper, .link = link, .child.input.secret = true };
+	*task = (struct task){ .keeper = keeper, .link = link };
+	sock_watch(link->fd, json_get_real(keeper->request, "patience_s", 0));
 	keeper->running++;
 	if (task_allow(task, command) && thread_start_detached(task_main, task, IGNORE_ERROR) == 0)
 		return true;
 	keeper->running--;
-	buf_release(&task->child.input);
 	free(task->service);
 	free(task);
 	return false;
@@ -181,16 +178,17 @@ static struct cache_link *keeper_open(struct keeper *keeper, struct error *err)
 	const char *marked = json_get_text(request, "marked");
 	SCOPED_FREE char *mark = marked ? path_join(marked, WORKDIR_UNATTENDED) : NULL;
 	size_t bytes = json_get_count(request, "plan_bytes", 0);
+	SCOPED_BUF struct buf plan = { 0 };
 
-	keeper->plans.in.secret = true;
-	keeper->plans.in.length = fread(buf_reserve(&keeper->plans.in, bytes), 1, bytes, stdin);
+	plan.length = fread(buf_reserve(&plan, bytes), 1, bytes, stdin);
 	keeper->setup = cache_link_setup(json_get_text(request, "key"), err);
 	if (!keeper->setup ||
 	    (store && store_create(&keeper->store, store, json_get_text(request, "name"), err) < 0))
 		return NULL;
 	if (mark && (work_copy_create(marked, err) < 0 || file_write(mark, "", 0, err) < 0))
 		return NULL;
-	confinement_begin(json_get_text(request, "workdir"));
+	if (confinement_begin(json_get_text(request, "workdir"), &plan, err) < 0)
+		return NULL;
 	return keeper_dial(keeper, err);
 }
 
@@ -210,13 +208,16 @@ int keeper_main(void)
 	else if (keeper.request)
 		service_send_text(STDOUT_FILENO, "error", err.text);
 	detach_begun("started", "/dev/null");
-	for (; link || keeper.running; link = keeper_dial(&keeper, &err))
-		if (link)
-			serve_spare(&keeper, link);
-		else
+	for (; link || keeper.running || clock_now() < keeper.until;
+	     link = keeper_dial(&keeper, &err)) {
+		if (!link) {
 			clock_sleep(RETRY_S);
+			continue;
+		}
+		serve_spare(&keeper, link);
+		keeper.until = clock_now() + json_get_real(keeper.request, "linger_s", 0);
+	}
 	store_close(&keeper.store);
-	control_reader_release(&keeper.plans);
 	tls_setup_free(keeper.setup);
 	json_free(keeper.request);
 	return status;

@@ -16,6 +16,8 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
+#include "lib/provision/connection/host_session.h"
+#include "lib/provision/upload/provision_program.h"
 #include "lib/ssh/ssh.h"
 #include "lib/ssh/ssh_proxy.h"
 #include "lib/system/clock.h"
@@ -29,16 +31,19 @@
 #define PING_S	1.0
 #define LOOK_S	0.002
 
+enum { PINGS = 5 };	   /* before a process fails to start */
 enum { HANDSHAKES = 256 }; /* limit of connections that are not authenticated yet */
 
 struct keeper_link {
-	const struct host *host;
+	struct keeper_link *next;
+	struct json *hello;		  /* the first; it has the `host` and its `cache` */
+	struct provision_program program; /* only its checksum is set */
 	struct cache_link *_Atomic spare; /* NULL while it is in use or being replaced */
 };
 
 struct keepers {
-	struct keeper_link *links; /* [hosts->count] */
-	const struct hosts *hosts;
+	struct keeper_link *_Atomic links; /* a list that only grows */
+	pthread_mutex_t adding;
 	struct tls_setup *setup;
 	const char *secret;
 	double patience_s;
@@ -60,11 +65,37 @@ struct remote {
 	atomic_bool ended;
 };
 
-void keepers_token(char token[DIGEST_HEX], const char *secret, size_t i)
+void keepers_token(char token[DIGEST_HEX], const char *secret, const char *host)
 {
-	SCOPED_FREE char *text = xasprintf("%zu %s", i, secret);
+	SCOPED_FREE char *text = xasprintf("%s %s", host, secret);
 
 	digest_bytes(token, text, strlen(text));
+}
+
+static struct keeper_link *find_keeper(const struct keepers *keepers, const char *host)
+{
+	struct keeper_link *keeper = keepers->links;
+
+	while (keeper && !json_has_text(keeper->hello, "host", host))
+		keeper = keeper->next;
+	return keeper;
+}
+
+static struct keeper_link *add_keeper(struct keepers *keepers, const struct json *hello)
+{
+	struct keeper_link *keeper;
+
+	pthread_mutex_lock(&keepers->adding);
+	if (!(keeper = find_keeper(keepers, json_get_text(hello, "host")))) {
+		keeper = xmalloc(sizeof(*keeper));
+		*keeper =
+			(struct keeper_link){ .next = keepers->links, .hello = json_clone(hello) };
+		snprintf(keeper->program.checksum, DIGEST_HEX, "%s",
+			 json_get_text_or(hello, "checksum", ""));
+		keepers->links = keeper;
+	}
+	pthread_mutex_unlock(&keepers->adding);
+	return keeper;
 }
 
 /* Thread function. */
@@ -77,13 +108,12 @@ static void *arrival_main(void *arg)
 		cache_link_new(arrival->fd, keepers->setup, false, deadline, IGNORE_ERROR);
 	SCOPED_JSON struct json *hello =
 		link ? cache_link_receive(link, deadline, IGNORE_ERROR) : NULL;
-	uint64_t i = json_get_count(hello, "index", UINT64_MAX);
 	char token[DIGEST_HEX];
 
-	keepers_token(token, keepers->secret, i);
-	if (link && i < keepers->hosts->count && json_has_text(hello, "token", token)) {
+	keepers_token(token, keepers->secret, json_get_text_or(hello, "host", ""));
+	if (link && json_has_text(hello, "token", token)) {
 		sock_watch(link->fd, keepers->patience_s);
-		link = atomic_exchange(&keepers->links[i].spare, link);
+		link = atomic_exchange(&add_keeper(keepers, hello)->spare, link);
 	}
 	cache_link_free(link);
 	keepers->handshakes--;
@@ -110,22 +140,18 @@ static void *keepers_accept(void *arg)
 	return NULL;
 }
 
-struct keepers *keepers_new(int listener, const struct hosts *hosts, const struct json *request,
-			    struct error *err)
+struct keepers *keepers_new(int listener, const struct json *invitation, struct error *err)
 {
 	struct keepers *keepers = xcalloc(1, sizeof(*keepers));
 
-	*keepers = (struct keepers){ .links = xcalloc(hosts->count, sizeof(*keepers->links)),
-				     .hosts = hosts,
-				     .secret = json_get_text(request, "secret"),
-				     .setup = cache_link_setup(json_get_text(request, "key"), err),
-				     .patience_s = json_get_real(request, "patience_s", 0),
-				     .listener = listener };
-	for (size_t i = 0; i < hosts->count; i++)
-		keepers->links[i].host = &hosts->entries[i];
+	*keepers =
+		(struct keepers){ .adding = PTHREAD_MUTEX_INITIALIZER,
+				  .secret = json_get_text(invitation, "secret"),
+				  .setup = cache_link_setup(json_get_text(invitation, "key"), err),
+				  .patience_s = json_get_real(invitation, "patience_s", 0),
+				  .listener = listener };
 	if (keepers->setup && thread_start_detached(keepers_accept, keepers, err) == 0)
 		return keepers;
-	free(keepers->links);
 	free(keepers);
 	return NULL;
 }
@@ -156,6 +182,14 @@ static bool keeper_is_reachable(void *arg)
 	if (!atomic_compare_exchange_strong(&keeper->spare, &none, link))
 		cache_link_free(link);
 	return reply;
+}
+
+static bool keeper_responds(struct keeper_link *keeper)
+{
+	for (int i = 0; i < PINGS; i++)
+		if (keeper_is_reachable(keeper))
+			return true;
+	return false;
 }
 
 /* Thread function. */
@@ -261,9 +295,9 @@ static int keeper_start(void *arg, const char *command, struct process *out, str
 
 	if (!arguments)
 		return error_set(err, "the coordinator cannot run shell commands");
-	link = take_spare(arg, deadline);
+	link = keeper_responds(arg) ? take_spare(arg, deadline) : NULL;
 	if (!link)
-		return error_set(err, "the host is not connected");
+		return error_set(err, KEEPERS_ABSENT);
 	request = json_object_new();
 	json_add_text(request, "command", arguments + strspn(arguments, "\" "));
 	if (cache_link_send(link, request, err) == 0)
@@ -276,10 +310,24 @@ static int keeper_start(void *arg, const char *command, struct process *out, str
 	return -1;
 }
 
-struct ssh *keepers_session(struct keepers *keepers, size_t i)
+bool keepers_reach(void *keepers, const char *host)
 {
-	struct keeper_link *keeper = &keepers->links[i];
+	struct keeper_link *keeper = find_keeper(keepers, host);
 
-	return ssh_through(keeper->host,
-			   &(struct ssh_proxy){ keeper_start, keeper_is_reachable, keeper });
+	return keeper && keeper_is_reachable(keeper);
+}
+
+int keepers_open(void *keepers, struct host_session *session, struct error *err)
+{
+	struct keeper_link *keeper = find_keeper(keepers, session->host->name);
+
+	if (!keeper || !keeper_responds(keeper))
+		return error_set(err, KEEPERS_ABSENT);
+	session->ssh = ssh_through(
+		session->host, &(struct ssh_proxy){ keeper_start, keeper_is_reachable, keeper });
+	session->program = &keeper->program;
+	session->cache_dir = xstrdup(json_get_text_or(keeper->hello, "cache", ""));
+	session->binary = xstrdup("");
+	session->address = xstrdup("");
+	return 0;
 }

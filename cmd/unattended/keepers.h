@@ -2,22 +2,24 @@
 #ifndef DSTRAIN_CMD_UNATTENDED_KEEPERS_H
 #define DSTRAIN_CMD_UNATTENDED_KEEPERS_H
 
-#include <stddef.h>
+#include <stdbool.h>
 
 #include "lib/system/digest.h"
 
 struct error;
-struct hosts;
+struct host_session;
 struct json;
 struct keepers;
 
-/* Derives the token with which the keeper of host i proves that it is that host. */
-void keepers_token(char token[DIGEST_HEX], const char *secret, size_t i);
-/* Accepts keepers on `listener` until the process ends, and borrows both other arguments as long.
- * `request` has the `key`, the `secret` and `patience_s`. Returns NULL on failure. */
-struct keepers *keepers_new(int listener, const struct hosts *hosts, const struct json *request,
-			    struct error *err);
-/* Returns a session that starts commands through the keeper of host i. Close it with ssh_close. */
-struct ssh *keepers_session(struct keepers *keepers, size_t i);
+#define KEEPERS_ABSENT "the host is not connected"
+
+/* Derives the token with which a keeper proves that it is on that host. */
+void keepers_token(char token[DIGEST_HEX], const char *secret, const char *host);
+/* Accepts keepers on `listener` until the process ends, and borrows the invitation as long. That
+ * has the `key`, the `secret`, `patience_s` and the `targets` to dial. Returns NULL on failure. */
+struct keepers *keepers_new(int listener, const struct json *invitation, struct error *err);
+bool keepers_reach(void *keepers, const char *host); /* may take a second */
+/* Opens a session that starts commands through the host's keeper; see provision_files.open. */
+int keepers_open(void *keepers, struct host_session *session, struct error *err);
 
 #endif

@@ -1,11 +1,14 @@
 /* Returns to an unattended run that no process on this machine follows. */
 #include "cmd/unattended/recover.h"
 
+#include <stdio.h>
+
 #include "cmd/cli/network_flags.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/train/detach.h"
 #include "cmd/train/terms.h"
 #include "cmd/unattended/ending.h"
+#include "cmd/unattended/store.h"
 #include "cmd/unattended/visit.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
@@ -62,9 +65,11 @@ static void rename_host(struct json *record, const char *role, const char *name)
 }
 
 static int adopt_record(const struct rundir *rundir, const struct train_flags *flags,
-			const char *role, struct error *err)
+			const struct visit *visit, struct error *err)
 {
 	SCOPED_JSON struct json *record = ending_read_record(rundir->path, err);
+	const char *role = visit->mirror.keeps_newer ? "copy" : "coordinator";
+	SCOPED_FREE char *directory = rundir_id(rundir);
 
 	if (!record)
 		return -1;
@@ -86,17 +91,43 @@ static int fetch_definition(struct visit *visit, struct rundir *out,
 	SCOPED_FREE char *name = space ? xstrndup(space + 1, strcspn(space + 1, "/\n")) : NULL;
 
 	if (!name ||
-	    rundir_create(out, flags->run_dir, name[strspn(name, ".")] ? name : "run", err) < 0 ||
+	    (!out->path &&
+	     rundir_create(out, flags->run_dir, name[strspn(name, ".")] ? name : "run", err) < 0) ||
 	    visit_start(visit, line, out->path, err) < 0)
 		return -1;
-	log_info("run directory %s", out->path);
+	run_file_remove(out->path, RUNDIR_UNATTENDED);
 	mirror_select(&visit->mirror, MIRROR_DEFINITION | MIRROR_RECORD);
 	if (visit_pull(visit, err) < 0)
 		return -1;
-	if (adopt_record(out, flags, visit->mirror.keeps_newer ? "copy" : "coordinator", err) == 0)
+	if (adopt_record(out, flags, visit, err) == 0)
 		return 0;
 	run_file_remove(out->path, RUNDIR_UNATTENDED);
 	return -1;
+}
+
+/* The run may have been handed over again while that host was out of reach. */
+static int fetch_latest(struct rundir *out, const struct train_flags *flags, struct error *err)
+{
+	SCOPED(hosts_release) struct hosts hosts = visit_hosts(out->path);
+
+	log_info("run directory %s", out->path);
+	for (size_t i = 0; i < hosts.count; i++) {
+		SCOPED_JSON struct json *record = run_file_json(out->path, RUNDIR_UNATTENDED);
+		const char *id = json_get_text_or(record, "id", "");
+		SCOPED(visit_end) struct visit visit = { 0 };
+		SCOPED_FREE char *run = xasprintf("\n%.*s", STORE_RUN_DIGITS, id);
+		char later[STORE_ID_DIGITS + 1] = "";
+
+		visit_begin(&visit, &hosts, hosts.entries[i].name, err);
+		for (const char *at = buf_text(&visit.stores); (at = strstr(at, run));)
+			sscanf(++at, "%16[0-9a-f]", later);
+		if (strcmp(later, id) <= 0)
+			continue;
+		log_info("the run has moved; recovering it from '%s'", hosts.entries[i].name);
+		if (fetch_definition(&visit, out, flags, later, err) < 0)
+			return -1;
+	}
+	return 0;
 }
 
 int recover_run(struct rundir *out, const struct train_flags *flags, const char *word,
@@ -106,9 +137,10 @@ int recover_run(struct rundir *out, const struct train_flags *flags, const char 
 	SCOPED(visit_end) struct visit visit = { 0 };
 
 	if ((flags->job.hosts && network_flags_hosts(&hosts, flags->job.hosts, err) < 0) ||
-	    visit_begin(&visit, &hosts, flags->from, err) < 0)
+	    visit_begin(&visit, &hosts, flags->from, err) < 0 ||
+	    fetch_definition(&visit, out, flags, word, err) < 0)
 		return -1;
-	return fetch_definition(&visit, out, flags, word, err);
+	return fetch_latest(out, flags, err);
 }
 
 static void warn_of_secrets(const char *dir)
@@ -119,7 +151,7 @@ static void warn_of_secrets(const char *dir)
 
 	for (size_t i = 0; env && i < env->count; i++)
 		if (!strchr(env->values[i], '=') && !getenv(env->values[i]))
-			log_warn("'%s' is not set, so lost hosts cannot rejoin", env->values[i]);
+			log_warn("'%s' is not set, so new and rebooted hosts cannot join", env->values[i]);
 }
 
 int recover_find(struct run *out, const char *word, struct error *err)

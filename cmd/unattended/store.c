@@ -51,7 +51,7 @@ int store_create(struct rundir *out, const char *path, const char *name, struct 
 		if (dir_make(folder, err) < 0)
 			return -1;
 	}
-	if (!program || (link(program, kept) < 0 && symlink(program, kept) < 0))
+	if (!program || (link(program, kept) < 0 && symlink(program, kept) < 0 && errno != EEXIST))
 		return error_set(err, "cannot create '%s': %s", kept, strerror(errno));
 	if (lock_take(&out->lock, lock, err) != 0)
 		return -1;

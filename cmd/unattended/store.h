@@ -21,6 +21,9 @@ struct rundir;
 
 #define STORE_STALL_S 60.0 /* longest silence of a transfer */
 
+/* An ID has hexadecimal digits for the run, then three that count its handovers, and three more. */
+enum { STORE_RUN_DIGITS = 10, STORE_ID_DIGITS = 16 };
+
 char *store_path(const char *cache_dir, const char *id, bool is_copy); /* caller frees */
 /* Creates and locks the store, and sets STORE_VARIABLE. Call it before any other thread starts. */
 int store_create(struct rundir *out, const char *path, const char *name, struct error *err);

@@ -11,21 +11,24 @@
 #include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
 #include "lib/protocol/service.h"
+#include "lib/provision/connection/agent.h"
 #include "lib/provision/connection/workdir.h"
 #include "lib/provision/outputs/output_host.h"
 #include "lib/provision/provision.h"
-#include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/ssh/ssh.h"
+#include "lib/system/clock.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 
-#define MARKER	"dstrain-stores"
-#define REPLY_S 60.0
-#define ASK_S	2.0 /* silence after which the host must prove reachable */
+#define MARKER	  "dstrain-stores"
+#define REPLY_S	  60.0
+#define REQUEST_S 8.0
+#define ASK_S	  2.0 /* silence after which the host must prove reachable */
 
-enum { WIDTH = 32, ID_LENGTH = 16, NAME_AT = ID_LENGTH + 3 /* in a line of `stores` */ };
+enum { WIDTH = 32, NAME_AT = STORE_ID_DIGITS + 3 /* in a line of `stores` */ };
 
 static int run_script(const struct visit *visit, const char *script, struct buf *output,
 		      struct error *err)
@@ -39,6 +42,19 @@ static int run_script(const struct visit *visit, const char *script, struct buf 
 	buf_addf(&input, "echo " MARKER "\n%s%s\nexit 0\n", host_work_script, script);
 	command.input = &input;
 	return ssh_run(visit->session.ssh, &command, output, err);
+}
+
+struct hosts visit_hosts(const char *run_dir)
+{
+	SCOPED(hosts_release) struct hosts training = { 0 };
+	struct hosts all = { 0 };
+
+	run_file_hosts(&all, run_dir, RUNDIR_POOL, IGNORE_ERROR);
+	run_file_hosts(&training, run_dir, RUNDIR_HOSTS, IGNORE_ERROR);
+	all.entries = xrealloc(all.entries, all.count + training.count, sizeof(*all.entries));
+	while (training.count > 0)
+		all.entries[all.count++] = training.entries[--training.count];
+	return all;
 }
 
 int visit_begin(struct visit *visit, const struct hosts *hosts, const char *name, struct error *err)
@@ -66,7 +82,7 @@ int visit_begin(struct visit *visit, const struct hosts *hosts, const char *name
 	return 0;
 }
 
-/* With a shared cache, the coordinator's store comes before its copy. */
+/* With a shared cache, the coordinator's store comes before its copy. Later handovers follow. */
 const char *visit_find(const struct visit *visit, const char *word, struct error *err)
 {
 	SCOPED_BUF struct buf all = { 0 };
@@ -77,14 +93,14 @@ const char *visit_find(const struct visit *visit, const char *word, struct error
 		size_t length = strcspn(line, "\n");
 		SCOPED_FREE char *id = xstrndup(line, strcspn(line, ".\n")), *name = NULL;
 
-		if (length < NAME_AT || strncmp(last, line, ID_LENGTH) == 0)
+		if (length < NAME_AT || strncmp(last, line, STORE_ID_DIGITS) == 0)
 			continue;
 		last = line;
 		name = xstrndup(line + NAME_AT, length - NAME_AT);
 		buf_addf(&all, "%s%s (%s)", all.length ? ", " : "; it has ", name, id);
 		if (strcmp(word, name) != 0 && strcmp(word, id) != 0)
 			continue;
-		is_ambiguous |= found != NULL;
+		is_ambiguous |= found && strncmp(found, line, STORE_RUN_DIGITS) != 0;
 		found = line;
 	}
 	if (found && !is_ambiguous)
@@ -164,6 +180,24 @@ void visit_end(struct visit *visit)
 	*visit = (struct visit){ 0 };
 }
 
+struct json *visit_ask(const struct hosts *hosts, const struct json *record,
+		       const struct json *request, struct error *err)
+{
+	SCOPED(visit_end) struct visit visit = { 0 };
+	SCOPED(agent_release) struct agent watch = { .has_greeted = true };
+	SCOPED_JSON struct json *reply = NULL;
+
+	if (visit_begin(&visit, hosts, json_get_text(record, "coordinator"), err) < 0)
+		return NULL;
+	visit.store = store_path(visit.session.cache_dir, json_get_text(record, "id"), false);
+	if (visit_serve(&visit, "watch", &watch.child.process, err) == 0)
+		reply = agent_call(&watch, request, clock_now() + REQUEST_S, err);
+	if (!json_has_text(reply, "kind", "error"))
+		return TAKE(reply);
+	error_set(err, "%s", json_get_text_or(reply, "text", ""));
+	return NULL;
+}
+
 struct clean_up {
 	const struct hosts *hosts;
 	const struct json *record, *ending;
@@ -191,8 +225,9 @@ static int clean_up_host(void *arg, size_t i, struct error *err)
 	struct host_sessions one = { .entries = &visit.session, .count = 1 };
 
 	if (visit_begin(&visit, job->hosts, name, err) < 0) {
-		log_warn("cannot remove the run's files from %s; use `dstrain clean --force` later",
-			 name);
+		log_warn("cannot remove the run's files from %s; later, delete runs/%s.* in "
+			 "dstrain's cache there",
+			 name, json_get_text(record, "id"));
 		visit_end(&visit);
 		return -1;
 	}

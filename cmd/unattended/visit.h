@@ -22,6 +22,8 @@ struct visit {
 	double idle_s; /* see store_idle */
 };
 
+/* Reads all hosts of a run directory, including spare ones. The caller releases them. */
+struct hosts visit_hosts(const char *run_dir);
 /* Connects to the host of that name in `hosts`, or else as SSH knows it, and lists its stores.
  * `hosts` is borrowed until visit_end. A signal interrupts this. */
 int visit_begin(struct visit *visit, const struct hosts *hosts, const char *name,
@@ -34,6 +36,9 @@ int visit_start(struct visit *visit, const char *line, const char *root, struct 
 /* Starts an agent for that store. */
 int visit_serve(const struct visit *visit, const char *service, struct process *out,
 		struct error *err);
+/* Sends a request to the coordinator of `record`. Returns its reply, or NULL. Caller frees. */
+struct json *visit_ask(const struct hosts *hosts, const struct json *record,
+		       const struct json *request, struct error *err);
 /* Runs a round; returns as mirror_receive does. */
 int visit_pull(struct visit *visit, struct error *err);
 /* For output_stream.waits, with a struct ssh: fails on a signal or if the host is unreachable. */

@@ -12,6 +12,7 @@
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
+#include "lib/system/stop.h"
 
 #define BLAME_MOST_S 10.0 /* replaces FAILURE_BLAME_S while messages keep coming */
 #define LAST_S	     0.5  /* time for a last sign of life of a silent worker */
@@ -54,9 +55,7 @@ static bool is_own_outage(const struct watch *w)
 
 static bool replaces_hosts(const struct watch *w)
 {
-	const struct supervise_elastic *elastic = w->s->elastic;
-
-	return elastic && !(elastic->waits && elastic->waits(elastic->arg));
+	return w->s->elastic && (w->s->elastic->pauses || stop_signal());
 }
 
 /* True if a silent worker lives, or may: its link is or was down, or its machine is busy. While

@@ -327,8 +327,30 @@ static char *text_or_empty(const char *text)
 	return text ? (char *)(uintptr_t)text : empty; /* texts of plans are never modified */
 }
 
-static void plan_of(struct start *start, size_t i, struct control_plan *plan)
+static void plan_add_host(struct control_plan *plan, const struct provision_files *files,
+			  const struct host_sessions *sessions, size_t index)
 {
+	const struct host *host = sessions->entries[index].host;
+
+	plan->ports = host->ports;
+	plan->network = text_or_empty(host->network);
+	plan->data_addr = text_or_empty(host->data_addr);
+	plan->dialled = text_or_empty(addresses_dialled(sessions, index));
+	plan->towards = text_or_empty(addresses_towards(sessions, index));
+	plan->cache_dir = text_or_empty(sessions->entries[index].cache_dir);
+	for (size_t k = 0; k < plan->files; k++) {
+		struct provision_file *file = &files->entries[1 + k];
+
+		plan->digests[k] =
+			file->prepared && !plan->cache_dir[0] ? file->local_digest : file->digest;
+	}
+	plan->work = text_or_empty(host->local ? files->snapshot : files->workdir.id);
+	plan->store = text_or_empty(host->local ? files->store : NULL);
+}
+
+static void plan_of(void *arg, size_t i, struct control_plan *plan)
+{
+	struct start *start = arg;
 	const struct channel *channel = &start->channels[i];
 	const struct host *host = channel->host;
 	size_t index = (size_t)(host - start->launch->hosts->entries);
@@ -340,30 +362,9 @@ static void plan_of(struct start *start, size_t i, struct control_plan *plan)
 	for (const struct host *before = start->launch->hosts->entries; before < host; before++)
 		plan->host_first += (uint32_t)before->slots;
 	plan->patience_s = host->patience_s;
-	plan->ports = host->ports;
-	plan->network = text_or_empty(host->network);
-	plan->data_addr = text_or_empty(host->data_addr);
-	plan->dialled = text_or_empty(addresses_dialled(&start->sessions, index));
-	plan->towards = text_or_empty(addresses_towards(&start->sessions, index));
+	plan_add_host(plan, start->launch->files, &start->sessions, index);
 	free(start->relayed);
 	plan->relayed = start->relayed = relays_used(&start->sessions, index);
-	plan->cache_dir = text_or_empty(start->sessions.entries[index].cache_dir);
-	for (size_t k = 0; k < plan->files; k++) {
-		struct provision_file *file = &start->launch->files->entries[1 + k];
-
-		plan->digests[k] =
-			file->prepared && !plan->cache_dir[0] ? file->local_digest : file->digest;
-	}
-	plan->work = text_or_empty(host->local ? start->launch->files->snapshot
-					       : start->launch->files->workdir.id);
-	plan->store = text_or_empty(host->local ? start->launch->files->store : NULL);
-}
-
-static void send_plan_of(void *arg, size_t i, struct control_plan *plan)
-{
-	struct start *start = arg;
-
-	plan_of(start, i, plan);
 	if (++start->told == start->channel_count) /* all workers have their plan */
 		memory_wipe(start->plan.key, sizeof(start->plan.key));
 }
@@ -371,28 +372,11 @@ static void send_plan_of(void *arg, size_t i, struct control_plan *plan)
 static int launch_hand_over(struct start *start, struct error *err)
 {
 	struct launch_handover *handover = &start->launch->handover;
-	const struct hosts *hosts = start->launch->hosts;
-	SCOPED_FREE struct buf *plans = xcalloc(hosts->count, sizeof(*plans));
 	int status;
 
-	for (size_t i = 0; i < start->channel_count; i++) {
-		struct buf *frames = &plans[start->channels[i].host - hosts->entries];
-		struct control_plan plan;
-
-		plan_of(start, i, &plan);
-		plan.elastic = handover->keeps_state;
-		plan.patience_s = handover->patience_s;
-		plan.orphans_s = 0;
-		plan.outlives = false;
-		frames->secret = true;
-		control_put_plan(frames, &plan);
-		memory_wipe(plan.key, sizeof(plan.key));
-	}
 	heartbeat_away(start->heartbeat);
-	status = handover->start(handover->arg, &start->sessions, plans, err);
+	status = handover->start(handover->arg, &start->sessions, err);
 	heartbeat_back(start->heartbeat);
-	for (size_t i = 0; i < hosts->count; i++)
-		buf_release(&plans[i]);
 	handover->is_done = status > 0;
 	return status;
 }
@@ -432,33 +416,37 @@ static char *owner_new(void)
 	return xasprintf("%s %s %d", login, job && *job ? job : "-", (int)getpid());
 }
 
-static int make_plan(struct start *start, struct error *err)
+static void plan_add_files(struct control_plan *plan, const struct provision_files *files)
 {
-	const struct launch *launch = start->launch;
-	const struct provision_files *files = launch->files;
-	struct control_plan *plan = &start->plan;
-	uint64_t mark;
-
-	plan->recipe = text_or_empty(launch->recipe);
 	plan->schema = text_or_empty(files->schema);
-	plan->start_step = launch->supervise.restore ? launch->supervise.restore->step : 0;
-	if (launch->supervise.restore)
-		plan->best = launch->supervise.restore->best;
-	plan->view = 1;
-	plan->elastic = launch->survivors;
-	plan->loopback_allowed = launch->hosts->count == 1;
 	plan->files = (uint32_t)files->count - 1; /* without the program itself */
 	plan->paths = xcalloc(files->count, sizeof(*plan->paths));
 	plan->digests = xcalloc(files->count, sizeof(*plan->digests));
 	for (size_t i = 1; i < files->count; i++)
 		plan->paths[i - 1] =
 			files->entries[i].input ? files->entries[i].input : files->entries[i].path;
+	plan->owner = owner_new();
+	plan->umask = 0777 & ~file_user_mode(0777);
+}
+
+static int make_plan(struct start *start, struct error *err)
+{
+	const struct launch *launch = start->launch;
+	struct control_plan *plan = &start->plan;
+	uint64_t mark;
+
+	plan->recipe = text_or_empty(launch->recipe);
+	plan_add_files(plan, launch->files);
+	plan->start_step = launch->supervise.restore ? launch->supervise.restore->step : 0;
+	if (launch->supervise.restore)
+		plan->best = launch->supervise.restore->best;
+	plan->view = 1;
+	plan->elastic = launch->survivors;
+	plan->loopback_allowed = launch->hosts->count == 1;
 	if (launch->bench)
 		plan->bench = *launch->bench;
 	plan->probe = text_or_empty(launch->probe);
 	plan->plan = text_or_empty(launch->plan);
-	plan->owner = owner_new();
-	plan->umask = 0777 & ~file_user_mode(0777);
 	if (random_bytes(&mark, sizeof(mark), err) < 0 ||
 	    random_bytes(plan->key, sizeof(plan->key), err) < 0)
 		return -1;
@@ -512,7 +500,7 @@ static void leave_hosts(struct start *start, bool has_run)
 	const struct launch *launch = start->launch;
 	bool stays = launch->survivors || outputs_stay(launch->outputs);
 
-	if (launch->outputs && (!stays || launch->coordinator))
+	if (launch->outputs && !stays)
 		outputs_finish(launch->outputs, &start->sessions, launch->supervise.server);
 	if (has_run && !stays && provision_archive(launch->files))
 		host_sessions_tidy(&start->sessions, &launch->files->workdir, launch->fanout);
@@ -547,7 +535,7 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 			end = SUPERVISE_DONE;
 		}
 	} else {
-		supervision->plan_of = launch->coordinator ? NULL : send_plan_of;
+		supervision->plan_of = plan_of;
 		supervision->arg = start;
 		supervision->open_relay = open_relay;
 		supervision->abandon = abandon_host;
@@ -600,8 +588,21 @@ enum supervise_end launch(struct launch *launch, struct error *err)
 	limit_core_dumps();
 	start.channels = xcalloc(hosts_slots(launch->hosts), sizeof(*start.channels));
 	start.rundir = launch->rundir ? rundir_id(launch->rundir) : NULL;
-	if (launch->coordinator || make_plan(&start, err) == 0)
+	if (make_plan(&start, err) == 0)
 		end = launch_run(&start, err);
 	release(&start);
 	return end;
+}
+
+void launch_put_constant(struct buf *out, const char *recipe, const struct provision_files *files,
+			 const struct host_sessions *sessions, size_t index)
+{
+	struct control_plan plan = { .recipe = text_or_empty(recipe) };
+
+	plan_add_files(&plan, files);
+	plan_add_host(&plan, files, sessions, index);
+	control_put_plan(out, &plan);
+	free(plan.owner);
+	free(plan.paths);
+	free(plan.digests);
 }

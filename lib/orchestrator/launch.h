@@ -19,23 +19,20 @@ struct survivors;
 
 /* Lets a process on one of the hosts supervise the workers instead; see cmd/unattended. */
 struct launch_handover {
-	/* `plans` has the PLAN frames for each host. Returns 1 if the run was handed over, and 0 to
+	/* Returns 1 if the run was handed over, and 0 to
 	 * supervise it here. Control clients are served meanwhile. */
-	int (*start)(void *arg, struct host_sessions *sessions, const struct buf *plans,
-		     struct error *err);
+	int (*start)(void *arg, struct host_sessions *sessions, struct error *err);
 	void *arg;
-	bool keeps_state;  /* the workers can leave their view, so that their weights are saved */
-	double patience_s; /* see struct control_plan */
-	bool is_done;	   /* out */
+	bool is_done; /* out */
 };
 
 struct launch {
 	const struct hosts *hosts;
-	const struct provision_files *files; /* NULL on a coordinator */
-	const struct rundir *rundir;	     /* NULL: no logs are kept */
-	const char *recipe;		     /* resolved, as text */
-	bool threads;  /* the transport runs all ranks as threads of one process */
-	size_t fanout; /* hosts to set up in parallel */
+	const struct provision_files *files;
+	const struct rundir *rundir; /* NULL: no logs are kept */
+	const char *recipe;	     /* resolved, as text */
+	bool threads;		     /* the transport runs all ranks as threads of one process */
+	size_t fanout;		     /* hosts to set up in parallel */
 	const struct control_bench *bench; /* NULL: none */
 	const char *probe;		   /* see struct control_plan; NULL: none */
 	const char *plan;		   /* see struct control_plan; NULL: none */
@@ -51,8 +48,7 @@ struct launch {
 	bool replicated;    /* all ranks have the same weights after each step */
 	bool evaluated, saved;		 /* see struct view_state_source */
 	struct launch_handover handover; /* zeroed: none */
-	/* The name of this host if the run was handed over to it, otherwise NULL. `survivors` then
-	 * has the sessions, and the workers receive their plans without this process. */
+	/* The name of this host if the run was handed over to it, otherwise NULL. */
 	const char *coordinator;
 	/* Set by the caller, except the workers and their plan, which launch fills in. */
 	struct supervise supervise;
@@ -61,5 +57,8 @@ struct launch {
 /* Blocks until the run has ended and all workers except survivors have exited. Returns FAILED if
  * workers could not be started; `report` then lists every host's error, and `err` has the first. */
 enum supervise_end launch(struct launch *launch, struct error *err);
+/* Appends a PLAN frame with the part of a remote host's plans that is the same in all attempts. */
+void launch_put_constant(struct buf *out, const char *recipe, const struct provision_files *files,
+			 const struct host_sessions *sessions, size_t index);
 
 #endif

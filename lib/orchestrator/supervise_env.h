@@ -43,7 +43,7 @@ enum supervise_pause {
 };
 
 /* Callbacks of an elastic run. When a worker is lost, the remaining workers leave the view.
- * Only `lost` and `owned` are required. */
+ * Only `lost` and `owned` are required. Without `pauses`, the run waits for unreachable hosts. */
 struct supervise_elastic {
 	/* With `defers`, only a request of the user or of an owner may end the view. */
 	enum supervise_pause (*pauses)(void *arg, bool defers);
@@ -62,7 +62,6 @@ struct supervise_elastic {
 	void (*owned)(void *arg, const struct host *host, const char *why);
 	/* A command continues without a host after `step`. `why` is NULL if its owner needs it. */
 	void (*dropped)(void *arg, const struct host *host, const char *why, uint64_t step);
-	bool (*waits)(void *arg); /* true to wait for unreachable hosts, as a fixed run does */
 	void *arg;
 };
 

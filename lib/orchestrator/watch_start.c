@@ -42,16 +42,14 @@ int watch_take_hello(struct watch *w, struct channel *channel, const struct cont
 		return error_set(err, "received a duplicate hello message (protocol error)");
 	if (control_get_hello(&channel->hello, frame, err) < 0)
 		return -1;
-	if (w->s->plan_of)
-		w->s->plan_of(w->s->arg, (size_t)(channel - w->s->channels), &plan);
+	w->s->plan_of(w->s->arg, (size_t)(channel - w->s->channels), &plan);
 	if (channel_check_program(channel, plan.cache_dir ? plan.cache_dir : "CACHE", err) < 0) {
 		memory_wipe(plan.key, sizeof(plan.key));
 		return -1;
 	}
 	if (!w->kernels_differ)
 		w->kernels_differ = channel_compare(reported(w, channel), channel);
-	if (w->s->plan_of)
-		control_put_plan(&channel->out, &plan);
+	control_put_plan(&channel->out, &plan);
 	memory_wipe(plan.key, sizeof(plan.key));
 	channel->left = false;
 	return 0;

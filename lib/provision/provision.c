@@ -243,6 +243,8 @@ static int open_one(void *arg, size_t i, struct error *err)
 
 	if (session->host->local || session->ssh)
 		return 0;
+	if (opening->files->open)
+		return opening->files->open(opening->files->open_arg, session, err);
 	if (ssh_connect_anew(&session->ssh, session->host, opening->sessions->stop, err) < 0 ||
 	    provision_query(session, opening->files, err) < 0)
 		return -1;
@@ -328,7 +330,7 @@ size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
 		out->entries[i].host = &hosts->entries[i];
 		out->entries[i].variables = files ? files->variables : (struct opt_texts){ 0 };
 	}
-	if (!files) /* all hosts are local */
+	if (!files || files->open) /* nothing is uploaded */
 		return fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
 	if (!out->joins)
 		upload_sources_begin(files->sources);

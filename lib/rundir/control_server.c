@@ -47,6 +47,7 @@ struct control_server {
 	struct control_handlers handlers;
 	control_resizer *resize; /* NULL: refused */
 	void *resize_arg;
+	const struct json *invitation;
 	double opened; /* since 1970 */
 	double progress_sent;
 	struct buf picture; /* the last progress line, as JSON */
@@ -170,6 +171,9 @@ static void control_server_answer(struct control_server *server, struct client *
 		client->waits = true;
 		server->handlers.stop(server->handlers.arg, grace_s >= 0 ? grace_s : NAN,
 				      json_get_bool(question, "now", false));
+	} else if (strcmp(ask, "invitation") == 0 && server->invitation) {
+		add_line(&client->out, server->invitation);
+		return;
 	} else if (strcmp(ask, "attach") == 0) {
 		client->waits = client->attached = true;
 	} else if (strcmp(ask, "status") != 0) {
@@ -275,6 +279,11 @@ void control_handlers(struct control_server *server, const struct control_handle
 {
 	if (server)
 		server->handlers = *handlers;
+}
+
+void control_invitation(struct control_server *server, const struct json *reply)
+{
+	server->invitation = reply;
 }
 
 void control_resize(struct control_server *server, control_resizer *resize, void *arg)

@@ -37,6 +37,8 @@ void control_handlers(struct control_server *server,
 /* Sets the handler for resize requests in all phases of the run. Without it, they are refused. */
 typedef int control_resizer(void *arg, const struct json *question, struct error *err);
 void control_resize(struct control_server *server, control_resizer *resize, void *arg);
+/* Sets the reply to {"ask": "invitation"}, and borrows it; see cmd/unattended/keepers.h. */
+void control_invitation(struct control_server *server, const struct json *reply);
 /* Fills CONTROL_SERVER_POLLS entries (fd -1 for those not in use). */
 void control_server_polls(struct control_server *server, struct pollfd *polls);
 void control_server_move(struct control_server *server,

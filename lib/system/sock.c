@@ -160,8 +160,9 @@ int sock_connected(int fd, struct error *err)
 	if (getsockopt(fd, SOL_SOCKET, SO_ERROR, &problem, &length) < 0)
 		problem = errno;
 	if (problem)
-		return error_set(err, "cannot connect: %s", strerror(problem));
-	return 0;
+		error_set(err, "cannot connect: %s", strerror(problem));
+	errno = problem; /* shows a keeper that its coordinator has ended */
+	return problem ? -1 : 0;
 }
 
 int sock_connect(int *out, const char *address, uint16_t port, double deadline, struct error *err)

@@ -21,6 +21,7 @@
 #include "runtime/agent/cache_link.h"
 #include "runtime/agent/cache_peer.h"
 #include "runtime/agent/cache_store.h"
+#include "runtime/agent/confinement.h"
 
 static const double beat_s = 0.2;
 static const double parent_silence_s = 10; /* a parent sends at least a message every second */
@@ -284,7 +285,7 @@ static int do_open(struct cache_agent *agent, const struct json *request, struct
 {
 	const char *directory = json_get_text(request, "directory");
 
-	if (!directory)
+	if (!directory || !confinement_allows_store(directory))
 		return error_set(err, "received an invalid upload request (protocol error)");
 	if (cache_store_open(&agent->store, directory, json_get(request, "files"), err) < 0)
 		return -1;

@@ -42,15 +42,11 @@ struct output_agent {
 	struct output_files copies, listed;
 };
 
-/* CACHE/saved/ID.KIND belongs to the directory CACHE/work/ID. */
 static bool is_allowed(const struct output_agent *agent)
 {
-	SCOPED_FREE char *work = path_parent(agent->root), *cache = path_parent(work);
-	SCOPED_FREE char *store = backup_store_path(cache, path_base(agent->root), BACKUP_OUTPUTS);
-
 	return !confinement_applies() ||
 	       (confinement_allows_directory(agent->root) && !strstr(agent->aside, "..") &&
-		strcmp(agent->store, store) == 0);
+		confinement_allows_store(agent->store));
 }
 
 static int take_setup(struct output_agent *agent, struct error *err)

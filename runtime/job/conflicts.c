@@ -229,8 +229,6 @@ static const struct conflict conflicts[] = {
 	{ FEATURE(CONTINUE), FEATURE(PRIVATE_SCHEME),
 	  "because the remaining ranks would exchange their weights without noise",
 	  "remove on_failure" },
-	{ FEATURE(CONTINUE), FEATURE(UNATTENDED), "in which hosts cannot return",
-	  "remove on_failure, or use --detach" },
 	{ FEATURE(CONTINUE), FEATURE(EMULATE), "which has no hosts to lose" },
 
 	{ FEATURE(ADANET), FEATURES_PROGRAM | FEATURE(LAUNCH), NULL,

@@ -316,9 +316,10 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 {
 	pthread_t thread;
 
-	if (worker->planned || (confinement_applies() && worker->contact.terms.run))
+	if (worker->planned)
 		return error_set(err, "received the run configuration twice (protocol error)");
-	if (control_get_plan(&worker->plan, frame, err) < 0)
+	if (control_get_plan(&worker->plan, frame, err) < 0 ||
+	    confinement_restrict(&worker->plan, err) < 0)
 		return -1;
 	worker->planned = true;
 	show_job(worker->plan.job);

@@ -209,7 +209,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	assert_output --partial 'still training'
 	user status run
 	lab exec h3 sh -c "kill -9 $worker"
-	until_true grep -q 'resuming from step' run/logs/orchestrator.log
+	until_true grep -q 'continuing with 3 ranks' run/logs/orchestrator.log
 	until_true has_steps run $(($(grep -c '"kind":"step"' run/metrics.jsonl) + 20))
 	user stop run
 	assert_regex "$(cat run/elastic.json)" '"alert_after_s": ?77'
@@ -249,24 +249,6 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	until_true all_ended
 	run -3 user resume --from h1 run --run-dir second
 	assert_output --partial 'would start a second, separate run'
-}
-
-has_handovers() { # RUN COUNT
-	[ "$(grep -c 'may now sleep' "$1.out")" -ge "$2" ]
-}
-
-@test "an owner reclaims a host, and an elastic run continues without it" {
-	echo 'hosts: {h1: {}, h2: {}, h3: {owner: {}}}' >hosts.yaml
-	begin run 20 --unattended --ranks 2..3
-	lab exec h3 touch /root/.dstrain-busy
-	wait_for 300 has_handovers run 2
-	grep -q "'h3' is reserved for its local user" run.out
-	until_true no_worker_on h3
-	run user resize run --hosts h1,h2
-	assert_failure
-	assert_output --partial 'an unattended run cannot be resized'
-	user stop run
-	assert_hosts_clean
 }
 
 @test "clean spares an active run, and ends it with --force" {

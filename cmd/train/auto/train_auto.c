@@ -98,6 +98,9 @@ static int auto_adopt(struct train *train, struct error *err)
 
 	state->written = state->decisions.count;
 	state->plain = train->plan.rank_plan.world == 0;
+	state->hosts = train_rank_hosts(train);
+	if (!state->plain)
+		links_copy(&state->known, &train->plan.rank_plan.links);
 	return status;
 }
 
@@ -248,7 +251,7 @@ static void fill_plan(struct train *train, uint64_t step)
 		note_plain(train, step, hosts.values);
 	else if (!state->replay.count)
 		pass_decisions(train, hosts.values);
-	if (train->hooks.launch) /* a coordinator cannot restart on other hosts */
+	if (train->hooks.launch) /* a coordinator cannot record plan.hosts */
 		state->until = rank_plan->fewest = 0;
 	state->replans = false;
 }

@@ -26,7 +26,7 @@ struct backup_env {
 	const char *home; /* its subdirectory that gets the files of each generation that arrives */
 	const struct opt_texts *patterns;    /* select the files there; may be NULL */
 	const char *id;			     /* of the stores; see workdir.h */
-	const struct provision_files *files; /* for links and ports; NULL on a coordinator */
+	const struct provision_files *files; /* for links and ports; may be NULL */
 	const char *coordinator;	     /* the name of this machine if it is one, or NULL */
 	size_t width;			     /* hosts served in parallel */
 	struct alerts *alerts;		     /* may be NULL */

@@ -155,8 +155,8 @@ int backup_copy_near(struct backup *backup, struct output_files *files, struct e
 	struct pairs pairs = { backup, single };
 	int status;
 
-	if (!backup->env.files || backup->count < 2 || !has_ports(backup) ||
-	    output_files_bytes(files, 0) < SMALL_BYTES ||
+	if (!backup->env.files || backup->env.coordinator || backup->count < 2 ||
+	    !has_ports(backup) || output_files_bytes(files, 0) < SMALL_BYTES ||
 	    (!find_single(&pairs, files, 0) && !find_single(&pairs, files, BACKUP_SPARE)))
 		return 0;
 	pthread_mutex_unlock(&backup->lock);

@@ -55,6 +55,7 @@ struct outputs {
 	bool in_place;		   /* the program runs, and needs no thread */
 	bool runs;		   /* the thread exists */
 	bool is_pending;	   /* outputs_finish has work to do */
+	bool is_home;		   /* and has left no files on the hosts */
 	bool only_collects; /* the program has completed, but its files have not all arrived */
 	bool has_warned, has_warned_left;
 	_Atomic uint64_t step;
@@ -636,6 +637,7 @@ void outputs_finish(struct outputs *outputs, const struct host_sessions *session
 					    "hosts, and `dstrain resume` collects them");
 		keeps = true;
 	}
+	outputs->is_home = !keeps;
 	outputs->only_collects &= outputs->missed.text[0] != '\0';
 	save_record(outputs);
 	for (size_t i = 0; i < round->count && !keeps; i++)
@@ -643,6 +645,12 @@ void outputs_finish(struct outputs *outputs, const struct host_sessions *session
 			if (sessions->entries[k].ssh &&
 			    strcmp(sessions->entries[k].host->name, round->hosts[i].name) == 0)
 				sessions->entries[k].is_collected = round->hosts[i].is_frozen;
+}
+
+void outputs_add_collected(const struct outputs *outputs, struct json *to)
+{
+	for (size_t i = 0; i < outputs->round.count && outputs->is_home; i++)
+		json_add_bool(to, outputs->round.hosts[i].name, outputs->round.hosts[i].is_frozen);
 }
 
 int outputs_report(const struct outputs *outputs, bool has_summary, struct error *err)

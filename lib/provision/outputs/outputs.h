@@ -66,6 +66,7 @@ bool outputs_stay(const struct outputs *outputs);
  * `is_collected` for the hosts whose directories are no longer needed. */
 void outputs_finish(struct outputs *outputs, const struct host_sessions *sessions,
 		    struct control_server *server);
+void outputs_add_collected(const struct outputs *outputs, struct json *to); /* by their names */
 /* At the end of the run, logs where the outputs are, unless a summary will say so. Fails if the
  * last collection missed any. */
 int outputs_report(const struct outputs *outputs, bool has_summary, struct error *err);

@@ -15,6 +15,7 @@
 
 struct cache_file;
 struct error;
+struct host_session;
 struct host_sessions;
 struct input_file;
 struct links;
@@ -71,6 +72,9 @@ struct provision_files {
 	 * if they cannot run the job. */
 	int (*admit)(void *arg, const struct host_sessions *sessions, struct error *err);
 	void *admit_arg;
+	/* Optional. Replaces SSH and uploads, for hosts that another machine has provisioned. */
+	int (*open)(void *arg, struct host_session *session, struct error *err);
+	void *open_arg;
 };
 
 /* Collects the dstrain binary (/proc/self/exe) and the given files; a missing file is an error.
