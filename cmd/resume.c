@@ -1,6 +1,5 @@
 /* dstrain resume: continues a run from its newest valid checkpoint. */
 #include <math.h>
-#include <string.h>
 
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
@@ -26,7 +25,6 @@
 #include "cmd/unattended/handover.h"
 #include "cmd/unattended/recover.h"
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
@@ -480,14 +478,6 @@ static void take_terms(struct train_flags *flags, struct terms *terms, const cha
 	flags->orphans_s = flags->orphans_s > 0 ? flags->orphans_s : terms->orphans_s;
 }
 
-/* Returns a copy of the --notify or --alert command, or NULL. */
-static char *copy_command(const char *given, const struct json *record, const char *key)
-{
-	const char *command = ending_command(given, record, key);
-
-	return command ? xstrdup(command) : NULL;
-}
-
 #define TO(field) offsetof(struct train_flags, field)
 
 /* Numbers that were not given are those of an unattended run's `record`, or else the defaults. */
@@ -514,8 +504,6 @@ static int resume_once(struct follow *follow, const struct train_flags *flags)
 	SCOPED_FREE char *recipe = rundir_file(&follow->rundir, RUNDIR_RECIPE);
 	SCOPED(job_load_release) struct job_load load = { .trained = true, .recorded = true };
 	SCOPED_JSON struct json *record = run_file_json(follow->rundir.path, RUNDIR_UNATTENDED);
-	SCOPED_FREE char *on_end = copy_command(flags->notify, record, "notify");
-	SCOPED_FREE char *on_alert = copy_command(flags->alert, record, "alert");
 	struct train_flags own = *flags;
 	struct train train = { .flags = &own,
 			       .load = &load,
@@ -525,8 +513,8 @@ static int resume_once(struct follow *follow, const struct train_flags *flags)
 	int status = EXIT_USAGE;
 
 	follow->rundir = (struct rundir){ 0 };
-	own.notify = on_end;
-	own.alert = on_alert;
+	own.notify = ending_command(flags->notify, record, "notify");
+	own.alert = ending_command(flags->alert, record, "alert");
 	take_numbers(&own, record);
 	handover_enable(&train, &own, train.rundir.path);
 	take_terms(&own, &terms, train.rundir.path);

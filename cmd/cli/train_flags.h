@@ -8,7 +8,8 @@
 struct train_flags {
 	struct flags common;
 	struct job_flags job;
-	char *run_dir, *notify, *alert;
+	char *run_dir;
+	const char *notify, *alert;
 	size_t fanout;
 	double grace_s;	   /* 0: not given */
 	double patience_s; /* 0: not given */

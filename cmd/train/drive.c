@@ -22,7 +22,6 @@
 #include "cmd/train/train_outputs.h"
 #include "cmd/train/train_plan.h"
 #include "cmd/train/train_unsent.h"
-#include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/elastic/driver.h"
@@ -386,7 +385,7 @@ int train_launch(struct train *train)
 		case DRIVER_WAIT: drive_wait(&drive); break;
 		case DRIVER_ADOPT: elastic_adopt(train->elastic); break;
 		case DRIVER_SAVE:
-			elastic_save(train->elastic, drive.facts.kept,
+			elastic_save(train,
 				     drive.driver.ended && drive.driver.end != SUPERVISE_STOPPED);
 			break;
 		case DRIVER_END: break;

@@ -3,8 +3,6 @@
 
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/train_flags.h"
@@ -15,7 +13,6 @@
 #include "cmd/train/train.h"
 #include "cmd/train/train_layout.h"
 #include "cmd/train/train_plan.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
@@ -23,13 +20,13 @@
 #include "lib/elastic/members.h"
 #include "lib/elastic/orphans.h"
 #include "lib/elastic/owners.h"
-#include "lib/elastic/views.h"
 #include "lib/hosts/hosts_load.h"
 #include "lib/metrics/metrics.h"
 #include "lib/orchestrator/adoption.h"
+#include "lib/orchestrator/rescue.h"
 #include "lib/provision/outputs/outputs.h"
 #include "lib/rundir/control_server.h"
-#include "lib/rundir/layout.h"
+#include "lib/rundir/run_file.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -47,7 +44,9 @@ enum { CHANGES_SHOWN = 100 };
 struct elastic {
 	struct train *train;
 	struct train_pool pool;
-	struct views views;
+	uint64_t inherited;    /* step that the survivors hold; 0: start from a checkpoint */
+	struct host **retired; /* host arrays of earlier views, which sessions borrow */
+	size_t retired_count;
 	/* Step and best score at the resume; changed test data reset the score. */
 	uint64_t first_step;
 	struct best first_best;
@@ -67,14 +66,24 @@ struct elastic {
 	double resized;	 /* time of a resize since the hosts were chosen; 0: none */
 };
 
-static struct views_run run_state_of(const struct train *train)
+static bool is_replicated(const struct train *train)
 {
-	return (struct views_run){ .totals = &train->totals,
-				   .saved_step = train->saved_step,
-				   .replicated = feedback_is_replicated(&train->load->job) ||
-						 train_plan_is_plain(train),
-				   .asynchronous = job_strategy(&train->load->job)->async,
-				   .server = train->server };
+	return feedback_is_replicated(&train->load->job) || train_plan_is_plain(train);
+}
+
+/* Ranks of asynchronous strategies only estimate the global step. The last step is always left to
+ * do, because training ends with it. */
+static uint64_t kept_step(const struct train *train)
+{
+	const struct progress_totals *totals = &train->totals;
+	uint64_t step = survivors_step(&train->survivors, NULL);
+
+	if (step == 0 || !job_strategy(&train->load->job)->async)
+		return step;
+	if (totals->here_s == 0 && step < train->saved_step) /* adopted, but cut off long before */
+		return 0;
+	step = step > totals->step ? step : totals->step;
+	return totals->steps && step >= totals->steps ? totals->steps - 1 : step;
 }
 
 /* True while further hosts may soon be ready. A command that lacks a host takes any checkpoint. */
@@ -116,7 +125,7 @@ static enum supervise_pause elastic_pauses(void *arg, bool defers)
 		.removed = members_miss(&elastic->pool.members, training),
 		.settling = settles(elastic, defers),
 		.skips = elastic->remaining.count && clock_now() > elastic->dropped + ABSENT_S,
-		.identical = run_state_of(train).replicated &&
+		.identical = is_replicated(train) &&
 			     (train_plan_is_plain(train) || !job_compresses(&train->load->job)),
 	};
 	struct hosts next = members_next(&elastic->pool.members, change.next_ranks);
@@ -278,19 +287,15 @@ static void elastic_drop(void *arg, const struct host *host, const char *why, ui
 	record_change(elastic, &(struct change){ step, &left, why, NAN, .of_command = true });
 }
 
-void elastic_add_status(const struct elastic *elastic, struct json *to)
+void elastic_add_status(void *arg, struct json *to)
 {
+	const struct elastic *elastic = arg;
 	size_t count = json_size(elastic->changes);
 	struct json *members = json_add_array(to, "members");
 
 	for (size_t i = count > CHANGES_SHOWN ? count - CHANGES_SHOWN : 0; i < count; i++)
 		json_add(members, NULL, json_clone(json_at(elastic->changes, i)));
 	members_add_lost(&elastic->pool.members, to);
-}
-
-static void add_status(void *arg, struct json *status)
-{
-	elastic_add_status(arg, status);
 }
 
 /* Longest wait of workers that have lost contact with this process. */
@@ -301,13 +306,18 @@ static double orphan_seconds(const struct train *train)
 
 void elastic_launch(struct elastic *elastic, struct launch *launch)
 {
-	struct views_run run = run_state_of(elastic->train);
+	struct train *train = elastic->train;
 
 	launch->supervise.elastic = &elastic->pool.hooks;
 	launch->supervise.script.fewest = elastic->pool.members.least;
 	if (elastic->restarts)
 		return;
-	views_launch(&elastic->views, &run, launch);
+	launch->survivors = &train->survivors;
+	launch->inherited = elastic->inherited;
+	launch->replicated = is_replicated(train);
+	launch->saved = train->saved_step == train->restore.step;
+	for (size_t i = 0; i < train->totals.eval_count; i++)
+		launch->evaluated |= train->totals.evals[i].step == train->restore.step;
 	if (!elastic->keeps)
 		return;
 	launch->orphans_s = orphan_seconds(elastic->train);
@@ -320,7 +330,7 @@ static void elastic_choose(struct elastic *elastic)
 	elastic->resized = 0;
 	elastic->remaining.count = 0;
 	elastic->offered = hosts_slots(&elastic->next);
-	views_keep_hosts(&elastic->views, &elastic->train->hosts);
+	ARRAY_APPEND(elastic->retired, elastic->retired_count, elastic->train->hosts.entries);
 	members_choose(&elastic->pool.members, &elastic->next);
 	elastic->train->hosts = elastic->next;
 	elastic->next = (struct hosts){ 0 };
@@ -374,7 +384,7 @@ int elastic_open(struct train *train, struct error *err)
 				  .arg = train },
 		.pool.hooks = { .pauses = elastic_pauses,
 				.begun = elastic_begun,
-				.add_status = add_status,
+				.add_status = elastic_add_status,
 				.lost = elastic_lose,
 				.rejected = elastic_reject,
 				.lost_gpu = elastic_lose_gpu,
@@ -442,9 +452,8 @@ bool elastic_begin(struct elastic *elastic)
 	if (elastic->keeps && !train->is_adopted &&
 	    (train->flags->orphans_s > 0 || train_is_remote(elastic->train) ||
 	     elastic->pool.former.count))
-		elastic->takes_over =
-			orphans_begin(&train->rundir, train->flags->job.ranks,
-				      train->flags->orphans_s, elastic->views.survivors.mark);
+		elastic->takes_over = orphans_begin(&train->rundir, train->flags->job.ranks,
+						    train->flags->orphans_s, train->survivors.mark);
 	if (elastic->takes_over)
 		elastic->unasked = former_hosts(elastic);
 	elastic_record(elastic);
@@ -454,8 +463,7 @@ bool elastic_begin(struct elastic *elastic)
 
 void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct error *shortage)
 {
-	const struct survivors *survivors = &elastic->views.survivors;
-	struct views_run run = run_state_of(elastic->train);
+	const struct survivors *survivors = &elastic->train->survivors;
 	const char *obstacle = find_obstacle(elastic->train);
 	struct hosts next;
 
@@ -468,7 +476,7 @@ void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct
 		facts->ranks = 0;
 		error_set(shortage, "%s", obstacle);
 	}
-	facts->kept = views_kept(&elastic->views, &run);
+	facts->kept = kept_step(elastic->train);
 	facts->unasked = elastic->unasked.count;
 	next = members_next(&elastic->pool.members, facts->ranks);
 	if (facts->ranks && elastic->why && train_layout_fits(elastic->train, &next, shortage) < 0)
@@ -482,12 +490,16 @@ void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct
 static void choose_start(struct elastic *elastic, bool inherits)
 {
 	struct train *train = elastic->train;
-	struct views_run run = run_state_of(train);
 
 	manifest_release(&train->restore);
 	free(TAKE(train->restore_dir));
-	if (views_inherit(&elastic->views, &run, inherits ? &train->hosts : NULL, &train->restore))
+	elastic->inherited = inherits ? survivors_step(&train->survivors, &train->hosts) : 0;
+	if (elastic->inherited) {
+		train->restore.step = kept_step(train);
+		train->restore.elapsed_s = train->totals.elapsed_s;
+		train->restore.best = train->totals.best;
 		return;
+	}
 	train_find_checkpoint(train, IGNORE_ERROR);
 	if (train->restore.step == elastic->first_step)
 		train->restore.best = elastic->first_best;
@@ -541,7 +553,7 @@ void elastic_adopt(struct elastic *elastic)
 	struct train *train = elastic->train;
 	struct hosts asked = elastic->unasked, *rest = &elastic->unasked;
 	SCOPED_FREE bool *reached = xcalloc(asked.count, sizeof(*reached));
-	size_t found = adoption_run(&(struct adoption){ .survivors = &elastic->views.survivors,
+	size_t found = adoption_run(&(struct adoption){ .survivors = &train->survivors,
 							.hosts = &asked,
 							.files = &train->files,
 							.fanout = train->flags->fanout,
@@ -558,48 +570,38 @@ void elastic_adopt(struct elastic *elastic)
 		}
 	if (found) {
 		log_info("reconnected to %zu worker%s", found, found == 1 ? "" : "s");
-		views_keep_hosts(&elastic->views, &asked);
+		ARRAY_APPEND(elastic->retired, elastic->retired_count, TAKE(asked.entries));
 		if (!elastic->why)
 			set_why(elastic, xstrdup("the orchestrator was restarted"));
 	}
 	free(asked.entries);
 }
 
-static void save_views(struct train *train, struct views *views, uint64_t step, bool failed)
+void elastic_save(struct train *train, bool failed)
 {
-	struct views_run run = run_state_of(train);
-	struct collect collect = attempt_collect(train);
+	uint64_t step = kept_step(train);
+	SCOPED(collect_release) struct collect collect = attempt_collect(train);
+	const struct rescue rescue = { &train->survivors,    &collect, train->server,
+				       is_replicated(train), step,     train->totals.elapsed_s };
 	struct error err;
 
+	if (step <= train->saved_step)
+		return;
+	collect.likeness.best = train->totals.best;
 	log_info("saving the weights of step %llu", (unsigned long long)step);
 	while (stop_take()) /* only a further signal cancels this */
 		;
 	collect.keep += failed; /* this state may have caused the failure: keep the older ones */
-	if (views_save(views, &run, &collect, step, &err) == 0)
+	if (rescue_run(&rescue, &err) == 0)
 		train->saved_step = step;
 	else
 		log_warn("cannot save the weights of step %llu: %s", (unsigned long long)step,
 			 err.text);
-	collect_release(&collect);
-}
-
-void elastic_save(struct elastic *elastic, uint64_t step, bool failed)
-{
-	save_views(elastic->train, &elastic->views, step, failed);
-}
-
-void elastic_rescue(struct train *train, struct views *views)
-{
-	struct views_run run = run_state_of(train);
-	uint64_t step = views_kept(views, &run);
-
-	if (step > train->saved_step)
-		save_views(train, views, step, true);
 }
 
 void elastic_end(struct elastic *elastic, bool abandoned)
 {
-	const struct survivors *survivors = &elastic->views.survivors;
+	const struct survivors *survivors = &elastic->train->survivors;
 	const struct train *train = elastic->train;
 
 	if (train->outputs)
@@ -610,7 +612,7 @@ void elastic_end(struct elastic *elastic, bool abandoned)
 	provision_remove_archive(&survivors->sessions, provision_archive(&train->files),
 				 train->flags->fanout);
 	if (!abandoned) {
-		orphans_end(&train->rundir);
+		run_file_remove(train->rundir.path, RUNDIR_ORPHANS);
 		return;
 	}
 	log_warn("the newest weights are on unreachable hosts, where workers keep them for up to "
@@ -622,8 +624,12 @@ void elastic_free(struct elastic *elastic)
 {
 	if (!elastic)
 		return;
-	views_keep_hosts(&elastic->views, &elastic->train->hosts);
-	views_release(&elastic->views);
+	survivors_release(&elastic->train->survivors);
+	for (size_t i = 0; i < elastic->retired_count; i++)
+		free(elastic->retired[i]);
+	free(elastic->retired);
+	free(elastic->train->hosts.entries);
+	elastic->train->hosts = (struct hosts){ 0 };
 	members_release(&elastic->pool.members);
 	json_free(elastic->changes);
 	hosts_release(&elastic->pool.former);

@@ -17,7 +17,6 @@ struct hosts;
 struct json;
 struct launch;
 struct train;
-struct views;
 
 /* Takes ownership of the hosts, sets train->elastic and train->pool, and leaves the initial hosts
  * in train->hosts. Any error is a usage error. */
@@ -36,17 +35,16 @@ void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct
 void elastic_prepare(struct elastic *elastic, bool inherits);
 /* Logs and records why another attempt follows this one. `why`: a logged reason, or NULL. */
 void elastic_retry(struct elastic *elastic, struct attempt *attempt, const char *why);
-void elastic_adopt(struct elastic *elastic);				/* DRIVER_ADOPT */
-void elastic_save(struct elastic *elastic, uint64_t step, bool failed); /* DRIVER_SAVE */
-/* Saves newer weights that the survivors of a failed attempt hold, in a run that is not elastic. */
-void elastic_rescue(struct train *train, struct views *views);
+void elastic_adopt(struct elastic *elastic); /* DRIVER_ADOPT */
+/* DRIVER_SAVE, if train->survivors have newer weights. Also works for a run that is not elastic. */
+void elastic_save(struct train *train, bool failed);
 /* `abandoned`: workers on hosts that cannot be reached may still hold weights. */
 void elastic_end(struct elastic *elastic, bool abandoned);
 
 /* Adds the settings that are specific to elastic runs. */
 void elastic_launch(struct elastic *elastic, struct launch *launch);
 /* Adds the membership history and the lost hosts to a status or result. */
-void elastic_add_status(const struct elastic *elastic, struct json *to);
+void elastic_add_status(void *elastic, struct json *to);
 void elastic_free(struct elastic *elastic); /* also frees train->hosts; accepts NULL */
 
 #endif

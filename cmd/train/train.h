@@ -14,6 +14,7 @@
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/stores.h"
 #include "lib/orchestrator/supervise.h"
+#include "lib/orchestrator/survivors.h"
 #include "lib/provision/code_snapshot.h"
 #include "lib/provision/program_inputs.h"
 #include "lib/provision/provision.h"
@@ -88,6 +89,7 @@ struct train {
 	struct json *layout; /* of the current attempt; NULL: the recipe asks for none */
 	char *restore_dir;   /* NULL: start from the first step */
 	struct manifest restore;
+	struct survivors survivors;
 	struct stores stores;
 	struct train_privacy privacy;
 	struct train_command command;

@@ -30,7 +30,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
-#include "lib/elastic/views.h"
 #include "lib/provision/outputs/outputs.h"
 #include "lib/provision/upload/upload_agent.h"
 #include "lib/provision/upload/upload_sources.h"
@@ -67,7 +66,6 @@ struct coordinator {
 	_Atomic double quorum_time;
 
 	/* For a run that is not elastic. */
-	struct views views;
 	struct supervise_elastic hooks;
 	struct error owned; /* why an owner needs a host; empty: none does */
 
@@ -108,7 +106,7 @@ static void adjust_attempt(void *arg, struct attempt *attempt)
 	if (coordinator->train.elastic)
 		return;
 	if (job_kind(job)->has_checkpoints && job_allows(job, FEATURE(ELASTIC)))
-		launch->survivors = &coordinator->views.survivors;
+		launch->survivors = &coordinator->train.survivors;
 	if (launch->supervise.programs || launch->survivors)
 		launch->supervise.elastic = &coordinator->hooks;
 }
@@ -117,7 +115,8 @@ static void end_attempt(void *arg, struct attempt *attempt)
 {
 	struct coordinator *coordinator = arg;
 
-	elastic_rescue(&coordinator->train, &coordinator->views);
+	if (!coordinator->train.elastic)
+		elastic_save(&coordinator->train, true);
 	if (coordinator->owned.text[0] && attempt->end != SUPERVISE_DONE) {
 		attempt->end = SUPERVISE_LOST;
 		attempt->err = coordinator->owned;
@@ -440,7 +439,7 @@ static int coordinator_run(struct coordinator *coordinator, struct error *err)
 	detach_begun("started", "/dev/null");
 	train_launch(train);
 	elastic_free(train->elastic);
-	views_release(&coordinator->views);
+	survivors_release(&train->survivors);
 	coordinator->has_ended = true;
 	pthread_join(thread, NULL);
 	return 0;

@@ -12,7 +12,6 @@
 #include "cmd/train/elastic.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/train.h"
-#include "cmd/unattended/ending.h"
 #include "cmd/unattended/record.h"
 #include "cmd/unattended/recruiter.h"
 #include "cmd/unattended/visit.h"

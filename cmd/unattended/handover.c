@@ -30,7 +30,6 @@
 #include "lib/rundir/run_file.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
-#include "lib/system/digest.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"

@@ -9,8 +9,6 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "cmd/train/detach.h"
@@ -51,7 +49,7 @@ struct keeper {
 struct task {
 	struct keeper *keeper;
 	struct cache_link *link;
-	char *service; /* NULL: a worker */
+	char command[16];
 	struct process process;
 };
 
@@ -96,10 +94,11 @@ static struct json *report_exit(struct process *process)
 /* Thread function. The process dies with its thread. */
 static void *task_main(void *arg)
 {
-	char program[] = "/proc/self/exe", worker[] = "worker", agent[] = "agent";
+	char program[] = "/proc/self/exe", *rest;
 	struct task *task = arg;
 	struct process *process = &task->process;
-	char *argv[] = { program, task->service ? agent : worker, task->service, NULL };
+	char *verb = strtok_r(task->command, " ", &rest);
+	char *argv[] = { program, verb, strtok_r(NULL, " ", &rest), NULL };
 	struct json *reply = json_object_new();
 	struct error err;
 	int status = process_start(process, argv, NULL, &err);
@@ -121,36 +120,26 @@ static void *task_main(void *arg)
 		clock_sleep(RETRY_S / 10);
 	cache_link_free(task->link);
 	task->keeper->running--;
-	free(task->service);
 	free(task);
 	return NULL;
 }
 
-/* Fills in the task, if the coordinator may start `command`. */
-static bool task_allow(struct task *task, const char *command)
-{
-	static const char *const agents[] = { "agent relay", "agent outputs", "agent cache",
-					      "agent owner", "agent copy" };
-
-	for (size_t i = 0; i < ARRAY_SIZE(agents); i++)
-		if (strcmp(command, agents[i]) == 0)
-			task->service = xstrdup(strchr(command, ' ') + 1);
-	return task->service || strcmp(command, "worker") == 0;
-}
-
-/* Returns true if a thread has taken over the connection. */
+/* Returns true if the coordinator may start `command`, and a thread has taken the connection. */
 static bool task_start(struct keeper *keeper, struct cache_link *link, const char *command)
 {
-	struct task *task = xcalloc(1, sizeof(*task));
+	static const char *const allowed[] = { "worker",      "agent relay", "agent outputs",
+					       "agent cache", "agent owner", "agent copy" };
+	SCOPED_FREE struct task *task = xmalloc(sizeof(*task));
 
 	*task = (struct task){ .keeper = keeper, .link = link };
+	for (size_t i = 0; i < ARRAY_SIZE(allowed); i++)
+		if (strcmp(command, allowed[i]) == 0)
+			snprintf(task->command, sizeof(task->command), "%s", allowed[i]);
 	sock_watch(link->fd, json_get_real(keeper->request, "patience_s", 0));
 	keeper->running++;
-	if (task_allow(task, command) && thread_start_detached(task_main, task, IGNORE_ERROR) == 0)
-		return true;
+	if (task->command[0] && thread_start_detached(task_main, task, IGNORE_ERROR) == 0)
+		return TAKE(task);
 	keeper->running--;
-	free(task->service);
-	free(task);
 	return false;
 }
 

@@ -4,11 +4,8 @@
 #include <math.h>
 #include <stdint.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
@@ -86,6 +83,14 @@ static bool is_present(const struct elastic_member *member)
 	return !member->lost || reconnect_done(member->lost);
 }
 
+static void set_absent(struct elastic_member *member, const char *why)
+{
+	reconnect_free(TAKE(member->lost));
+	free(member->why);
+	member->why = xstrdup(why);
+	member->since = clock_now();
+}
+
 static void ask_again(const struct members *members, struct elastic_member *member, double wait_s)
 {
 	struct error err;
@@ -161,14 +166,11 @@ bool members_prepare(const struct members *members)
 
 bool members_miss(const struct members *members, const struct hosts *training)
 {
-	for (size_t i = 0; i < training->count; i++) {
-		const struct host *host = &training->entries[i];
-		const struct elastic_member *member = members_find(members, host->name);
+	struct hosts all = members_hosts(members);
+	size_t staying = members_staying(training, &all);
 
-		if (!member || member->host.slots < host->slots)
-			return true;
-	}
-	return false;
+	free(all.entries);
+	return staying < hosts_slots(training);
 }
 
 size_t members_staying(const struct hosts *now, const struct hosts *next)
@@ -252,10 +254,7 @@ static void prepare_spare(const struct members *members, struct elastic_member *
 	if (member->prepared || member->host.local || !members->files->count)
 		return;
 	member->prepared = true;
-	reconnect_free(member->lost);
-	free(member->why);
-	member->why = xstrdup(PREPARED);
-	member->since = clock_now();
+	set_absent(member, PREPARED);
 	ask_again(members, member, 0);
 }
 
@@ -340,13 +339,9 @@ bool members_lose(struct members *members, const char *name, bool answers, const
 	if (!member || member->noted)
 		return false;
 	member->noted = true;
-	reconnect_free(member->lost);
-	member->lost = NULL;
 	returns = member->host.owner.given && member->since > 0; /* not at once */
 	member->losses = now < member->since + CALM_S ? member->losses + 1 : 1;
-	member->since = now;
-	free(member->why);
-	member->why = xstrdup(why);
+	set_absent(member, why);
 	if (answers && member->losses == 1)
 		return true;
 	if (member->losses > 1 || returns)
@@ -362,10 +357,7 @@ bool members_reject(struct members *members, const char *name, const char *why)
 
 	if (member && !member->rejected) {
 		member->rejected = member->noted = true;
-		reconnect_free(member->lost);
-		free(member->why);
-		member->why = xstrdup(why);
-		member->since = clock_now();
+		set_absent(member, why);
 		ask_again(members, member, WAIT_MOST_S);
 	}
 	for (size_t i = 0; i < members->count; i++)

@@ -2,27 +2,21 @@
 #include "lib/elastic/orphans.h"
 
 #include <inttypes.h>
-#include <stdint.h>
 #include <stdio.h>
-#include <string.h>
-#include <unistd.h>
 
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/rundir.h"
 #include "lib/system/digest.h"
-#include "lib/system/file.h"
 #include "lib/system/log.h"
 
-enum { RECORD_BYTES = 1 << 16, MARK = 16 };
+enum { MARK = 16 };
 
 /* Reads the mark of the run's workers. */
 static bool orphans_read(char mark[MARK + 1], const char *run_dir)
 {
-	SCOPED_FREE char *path = path_join(run_dir, RUNDIR_ORPHANS);
-	SCOPED_JSON struct json *json = file_read_json(path, RECORD_BYTES);
+	SCOPED_JSON struct json *json = run_file_json(run_dir, RUNDIR_ORPHANS);
 	const char *run = json_get_text(json, "run");
 	bool valid = run && strspn(run, "0123456789abcdef") == MARK && !run[MARK];
 
@@ -54,11 +48,4 @@ bool orphans_begin(const struct rundir *rundir, const char *ranks, double orphan
 	if (run_file_write_json(rundir->path, RUNDIR_ORPHANS, json, &err) < 0)
 		log_warn("%s", err.text);
 	return known;
-}
-
-void orphans_end(const struct rundir *rundir)
-{
-	SCOPED_FREE char *path = rundir_file(rundir, RUNDIR_ORPHANS);
-
-	unlink(path);
 }

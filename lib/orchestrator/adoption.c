@@ -1,8 +1,6 @@
 /* Takes over workers that have lost contact with their orchestrator. */
 #include "lib/orchestrator/adoption.h"
 
-#include <poll.h>
-
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -17,8 +15,7 @@
 #include "lib/system/log.h"
 
 #define REPLY_S 30.0 /* a worker may first have to finish a step of a script */
-
-enum { POLL_MS = 50 };
+#define LOOK_S	0.01
 
 /* Starts the process on the host that hands its streams to a worker. */
 static void adopt_one(struct channel *channel, struct host_session *session, const char *command)
@@ -49,39 +46,21 @@ static void read_one(struct channel *channel)
 	channel->ended |= !channel->left;
 }
 
-static bool has_replied(const struct channel *channel)
-{
-	return channel->left || channel->ended;
-}
-
-/* Fills CHANNEL_POLLS entries. What follows the answer is not read here, and must not wake us. */
-static void adoption_polls(const struct channel *channel, struct pollfd *polls)
-{
-	if (!has_replied(channel))
-		channel_polls(channel, polls);
-	else
-		for (size_t i = 0; i < CHANNEL_POLLS; i++)
-			polls[i] = (struct pollfd){ .fd = -1 };
-}
-
 /* Waits until each has answered, or has ended. Returns the number of workers. */
 static size_t read_all(struct channel *channels, size_t count, struct heartbeat *heartbeat)
 {
-	SCOPED_FREE struct pollfd *polls = xcalloc(count * CHANNEL_POLLS, sizeof(*polls));
 	double deadline = clock_now() + REPLY_S;
 	size_t open = count, found = 0;
 
 	while (open > 0 && clock_now() < deadline) {
-		for (size_t i = 0; i < count; i++)
-			adoption_polls(&channels[i], &polls[i * CHANNEL_POLLS]);
-		poll(polls, count * CHANNEL_POLLS, POLL_MS);
+		clock_sleep(LOOK_S);
 		heartbeat_serve(heartbeat);
 		open = 0;
 		for (size_t i = 0; i < count; i++) {
 			if (channels[i].left)
 				continue;
 			read_one(&channels[i]);
-			open += !has_replied(&channels[i]);
+			open += !channels[i].left && !channels[i].ended;
 			found += channels[i].left;
 		}
 	}

@@ -1,14 +1,10 @@
 /* The orchestrator's connection to one worker: its frames, log and state. */
 #include "lib/orchestrator/channel.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"

@@ -1,20 +1,13 @@
 /* Launches a run: connects to the hosts, provisions them, starts one worker per slot, and
  * supervises the workers until they exit. */
-#define _GNU_SOURCE /* pipe2 */
 #include "lib/orchestrator/launch.h"
 
-#include <fcntl.h>
 #include <inttypes.h>
 #include <math.h>
-#include <poll.h>
-#include <pthread.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/manifest.h"
@@ -38,9 +31,8 @@
 #include "lib/system/limit.h"
 #include "lib/system/process.h"
 #include "lib/system/stop.h"
-#include "lib/system/thread.h"
 
-enum { FAILURES_SHOWN = 20, SERVE_MS = 500 };
+enum { FAILURES_SHOWN = 20 };
 
 /* Open files of the orchestrator, of an SSH session including its set-up, of a worker. */
 enum { FILES_SELF = 24, FILES_HOST = 12, FILES_WORKER = 9 };
@@ -77,67 +69,10 @@ static void report_failures(struct launch *launch, const int *status, const stru
 			 failed - told);
 }
 
-/* Set-up of the hosts on a thread, while the main thread serves control clients. */
-struct setup {
-	struct start *start;
-	int *status;
-	struct error *errors;
-	size_t failed;
-	int done[2]; /* pipe: closed by the thread, polled by the main thread */
-};
-
 static void report_status(void *arg, struct json *out)
 {
 	(void)arg;
 	json_add_text(out, "state", stop_signal() ? "stopping" : "starting");
-}
-
-static void *launch_set_up(void *arg)
-{
-	struct setup *setup = arg;
-	const struct launch *launch = setup->start->launch;
-
-	setup->start->sessions.admits = true;
-	setup->failed = provision_hosts(&setup->start->sessions, launch->hosts, launch->files,
-					launch->fanout, setup->status, setup->errors);
-	if (launch->outputs && setup->failed == 0)
-		setup->failed = outputs_begin(launch->outputs, &setup->start->sessions,
-					      setup->status, setup->errors);
-	addresses_resolve(&setup->start->sessions, launch->fanout);
-	file_close(&setup->done[1]);
-	return NULL;
-}
-
-static void serve_until_done(struct control_server *server, int done)
-{
-	const struct control_handlers handlers = { .status = report_status,
-						   .stop = control_note_stop };
-	struct pollfd polls[CONTROL_SERVER_POLLS + 1];
-
-	control_handlers(server, &handlers);
-	do {
-		control_server_polls(server, polls);
-		polls[CONTROL_SERVER_POLLS] = (struct pollfd){ .fd = done, .events = POLLIN };
-		poll(polls, CONTROL_SERVER_POLLS + 1, SERVE_MS);
-		control_server_move(server, polls);
-	} while (!polls[CONTROL_SERVER_POLLS].revents);
-}
-
-/* Returns the number of failed hosts. */
-static size_t set_up_serving(struct setup *setup)
-{
-	pthread_t thread;
-
-	setup->done[0] = setup->done[1] = -1;
-	if (pipe2(setup->done, O_CLOEXEC) == 0 &&
-	    thread_start(&thread, launch_set_up, setup, IGNORE_ERROR) == 0) {
-		serve_until_done(setup->start->launch->supervise.server, setup->done[0]);
-		pthread_join(thread, NULL);
-	} else {
-		launch_set_up(setup);
-	}
-	file_close(&setup->done[0]);
-	return setup->failed;
 }
 
 /* Sets `err` to the first failure. Names the failed hosts if the run can continue without them. */
@@ -164,7 +99,7 @@ static int open_sessions(struct start *start, struct error *err)
 	size_t count = launch->hosts->count;
 	SCOPED_FREE int *status = xcalloc(count, sizeof(*status));
 	SCOPED_FREE struct error *errors = xcalloc(count, sizeof(*errors));
-	struct setup setup = { .start = start, .status = status, .errors = errors };
+	const struct control_handlers handlers = { report_status, control_note_stop, NULL };
 	size_t failed;
 
 	start->sessions.entries = xcalloc(count, sizeof(*start->sessions.entries));
@@ -176,8 +111,15 @@ static int open_sessions(struct start *start, struct error *err)
 	}
 	start->sessions.again =
 		launch->resumes || (launch->survivors && launch->survivors->mark[0]);
-	failed = set_up_serving(&setup);
-
+	start->sessions.admits = true;
+	control_handlers(launch->supervise.server, &handlers);
+	heartbeat_away(start->heartbeat); /* it serves control clients meanwhile */
+	failed = provision_hosts(&start->sessions, launch->hosts, launch->files, launch->fanout,
+				 status, errors);
+	if (launch->outputs && failed == 0)
+		failed = outputs_begin(launch->outputs, &start->sessions, status, errors);
+	addresses_resolve(&start->sessions, launch->fanout);
+	heartbeat_back(start->heartbeat);
 	note_failures(start, status, errors, err);
 	if (failed > 1) {
 		report_failures(launch, status, errors, failed);

@@ -8,10 +8,8 @@
 
 #include <math.h>
 #include <poll.h>
-#include <stdlib.h>
 
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/orchestrator/channel.h"

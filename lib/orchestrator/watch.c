@@ -2,11 +2,7 @@
 #include "lib/orchestrator/watch.h"
 
 #include <math.h>
-#include <stdlib.h>
-#include <string.h>
 
-#include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/mask.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"

@@ -4,10 +4,8 @@
 #include "lib/orchestrator/watch.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/metrics/metrics.h"
 #include "lib/orchestrator/channel.h"

@@ -3,11 +3,8 @@
 #include "lib/orchestrator/watch.h"
 
 #include <math.h>
-#include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/error.h"
-#include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"

@@ -5,8 +5,6 @@
  */
 #include "runtime/job/conflicts.h"
 
-#include <string.h>
-
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
