@@ -105,6 +105,8 @@ static void adjust_attempt(void *arg, struct attempt *attempt)
 	launch->coordinator = coordinator->train.coordinator;
 	if (coordinator->train.elastic)
 		return;
+	if (!coordinator->train.begun)
+		launch->recipe = json_get_text(coordinator->request, "recipe");
 	if (job_kind(job)->has_checkpoints && job_allows(job, FEATURE(ELASTIC)))
 		launch->survivors = &coordinator->train.survivors;
 	if (launch->supervise.programs || launch->survivors)

@@ -27,6 +27,7 @@
 #include "lib/provision/upload/provision_program.h"
 #include "lib/provision/upload/upload_agent.h"
 #include "lib/provision/upload/upload_sources.h"
+#include "lib/rundir/control_server.h"
 #include "lib/rundir/run_file.h"
 #include "lib/ssh/ssh.h"
 #include "lib/system/clock.h"
@@ -53,14 +54,6 @@ struct handover {
 	struct agent coordinator;
 };
 
-static bool is_training(const struct train *train, const struct host *host)
-{
-	for (size_t i = 0; i < train->hosts.count; i++)
-		if (strcmp(train->hosts.entries[i].name, host->name) == 0)
-			return true;
-	return false;
-}
-
 /* A host that is already lost gets neither a keeper nor a vote. */
 static void add_hosts(struct json *record, const struct train *train)
 {
@@ -69,23 +62,26 @@ static void add_hosts(struct json *record, const struct train *train)
 	for (size_t i = 0; !train->pool && i < train->hosts.count; i++)
 		record_add_host(list, &train->hosts.entries[i]);
 	for (size_t i = 0; train->pool && i < train->pool->members.count; i++) {
-		const struct elastic_member *member = &train->pool->members.entries[i];
-		const struct host *host = &member->host;
-		struct json *entry = record_add_host(list, host);
+		struct elastic_member *member = &train->pool->members.entries[i];
+		bool trains = members_staying(&train->hosts,
+					      &(struct hosts){ &member->host, .count = 1 });
+		struct json *entry = record_add_host(list, &member->host);
 
-		json_add_bool(entry, "spare", !is_training(train, host));
+		json_add_bool(entry, "spare", !trains);
 		json_add_bool(entry, "votes",
-			      is_training(train, host) || !member->losses || host->owner.given);
+			      trains || !member->losses || member->host.owner.given);
 	}
 }
 
-void handover_digest(char out[DIGEST_HEX], const struct train *train)
+void handover_digest(char out[DIGEST_HEX], const struct provision_files *files)
 {
 	struct digest *digest = digest_begin();
 
-	for (size_t i = 0; i < train->files.count; i++)
-		digest_add(digest, train->files.entries[i].digest,
-			   strlen(train->files.entries[i].digest));
+	digest_add(digest, files->directory_digest, strlen(files->directory_digest));
+	for (size_t i = 0; i < files->count; i++)
+		if (i == 0 || !files->entries[i].content.length)
+			digest_add(digest, files->entries[i].digest,
+				   strlen(files->entries[i].digest));
 	digest_end(digest, out);
 }
 
@@ -128,7 +124,7 @@ static struct json *record_new(const struct handover *handover, const char *id)
 	json_add_text(record, "store", store);
 	add_hosts(record, train);
 	json_add_text(record, "directory", directory);
-	handover_digest(files, train);
+	handover_digest(files, &train->files);
 	json_add_text(record, "files", files);
 	json_add_bool(record, "trained", train->load->trained);
 	json_add_text(record, "ranks", train->flags->job.ranks);
@@ -183,6 +179,7 @@ static struct json *request_new(const struct handover *handover)
 	json_add_text(request, "network", host->network ? host->network : "");
 	json_add_text(request, "data_addr", host->data_addr ? host->data_addr : "");
 	json_add_text(request, "ports", choose_ports(host, train->files.ports));
+	json_add_text(request, "recipe", buf_text(&attempt->recipe));
 	train_plan_hand_over(train, buf_text(&attempt->plan), request);
 	json_add_count(request, "step", train->restore_dir ? train->restore.step : 0);
 	json_add_count(request, "best_step", train->restore.best.step);
@@ -360,6 +357,7 @@ static int transfer(struct handover *handover, struct error *err)
 	};
 	int status;
 
+	control_resize(train->server, NULL, NULL);
 	if (train->outputs) {
 		outputs_end(train->outputs, OUTPUT_STOPPED, NULL);
 		outputs_finish(train->outputs, handover->sessions, NULL);

@@ -6,6 +6,7 @@
 
 struct host;
 struct json;
+struct provision_files;
 struct train;
 struct train_flags;
 
@@ -24,6 +25,6 @@ struct handover_join {
 /* Provisions the host, and starts its keeper. */
 int handover_join(const struct handover_join *join, const struct host *host, struct error *err);
 /* Digests the files that the hosts receive. The record has the result as `files`. */
-void handover_digest(char out[DIGEST_HEX], const struct train *train);
+void handover_digest(char out[DIGEST_HEX], const struct provision_files *files);
 
 #endif

@@ -48,7 +48,7 @@ static int load_run(struct recruiter *recruiter, struct error *err)
 	    (work[0] && workdir_adopt(dir, work, err) < 0) || train_files(train, err) < 0 ||
 	    train_inputs_resume(train, err) < 0)
 		return -1;
-	handover_digest(files, train);
+	handover_digest(files, &train->files);
 	if (!json_has_text(recruiter->record, "files", files))
 		return error_set(err, "dstrain or the run's files have changed on this machine");
 	recruiter->train = train;

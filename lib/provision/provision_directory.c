@@ -19,6 +19,7 @@
 #include "lib/provision/program_inputs.h"
 #include "lib/provision/provision.h"
 #include "lib/system/child.h"
+#include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/owned.h"
@@ -312,6 +313,7 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 	if (status == 0)
 		status = put_all(&package, err);
 	if (status == 0) {
+		digest_bytes(files->directory_digest, package.archive.data, package.archive.length);
 		list_withheld(&package);
 		folders_put(&package.archive, path, package.inputs);
 		if (!directory_covers(&package.inputs->names, ".git"))

@@ -103,7 +103,7 @@ train_script() { # FLAG...
 		torch.manual_seed(0)
 		data, net, first = torch.randn(7, 12, 20), torch.nn.Linear(20, 2), 0
 		if os.path.exists("last.pt"):
-		    first, weights = torch.load("last.pt")
+		    first, weights, _ = torch.load("last.pt")
 		    net.load_state_dict(weights)
 		print("first", first)
 		optimizer = torch.optim.SGD(net.parameters(), 0.02)
@@ -114,7 +114,7 @@ train_script() { # FLAG...
 		    torch.nn.functional.cross_entropy(model(x), (x.sum(1) > 0).long()).backward()
 		    optimizer.step()
 		    if step % 10 == 0 and dist.get_rank() == 0:
-		        torch.save([step, net.state_dict()], "last.pt")
+		        torch.save([step, net.state_dict(), optimizer.state_dict()], "last.pt")
 		    ends = torch.tensor(step == int(sys.argv[1]) if sys.argv[1:] else os.path.exists("/root/go"))
 		    dist.broadcast(ends, 0)
 		    if ends:

@@ -59,6 +59,7 @@ struct provision_files {
 	const char *snapshot; /* code_snapshot.path, for local workers; borrowed, may be NULL */
 	char *store;	      /* control_plan.store, for local workers; may be NULL */
 	struct opt_texts variables; /* of the run, as "NAME=value"; may be secret; borrowed */
+	char directory_digest[65];  /* of the program's files; their archive differs every time */
 	struct workdir workdir;
 	struct environment environment;
 	struct secret_files secrets;
