@@ -221,14 +221,13 @@ static int clean_up_host(void *arg, size_t i, struct error *err)
 			  json_get_text(record, "id"),
 			  job->source == VISIT_PARTIAL_COPY ? "1" : "01", job->workdir.id);
 	SCOPED_BUF struct buf removed = { 0 };
-	struct visit visit = { 0 };
+	SCOPED(visit_end) struct visit visit = { 0 };
 	struct host_sessions one = { .entries = &visit.session, .count = 1 };
 
 	if (visit_begin(&visit, job->hosts, name, err) < 0) {
 		log_warn("cannot remove the run's files from %s; later, delete runs/%s.* in "
 			 "dstrain's cache there",
 			 name, json_get_text(record, "id"));
-		visit_end(&visit);
 		return -1;
 	}
 	host_kill(visit.session.ssh, variable, "", REPLY_S, err);
@@ -251,7 +250,6 @@ static int clean_up_host(void *arg, size_t i, struct error *err)
 		host_sessions_tidy(&one, &job->workdir, 1);
 		provision_remove_archive(&one, json_get_text(record, "archive"), 1);
 	}
-	visit_end(&visit);
 	return 0;
 }
 

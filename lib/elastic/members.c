@@ -282,8 +282,7 @@ static void member_return(struct elastic_member *member)
 {
 	if (member->lost)
 		member->since = clock_now();
-	reconnect_free(member->lost);
-	member->lost = NULL;
+	reconnect_free(TAKE(member->lost));
 	buf_release(&member->logged);
 }
 
@@ -408,12 +407,11 @@ void members_announce(struct members *members)
 
 void members_explain(const struct members *members, struct error *err)
 {
-	struct error before, why;
+	struct error why;
 
 	for (size_t i = 0, told = 0; i < members->count && told < HOSTS_EXPLAINED; i++)
 		if (has_failed(&members->entries[i], &why)) {
-			before = *err;
-			error_set(err, "%s; %s", before.text, why.text);
+			error_append(err, "; %s", why.text);
 			told++;
 		}
 }

@@ -9,7 +9,6 @@
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
 #include "lib/orchestrator/failure.h"
-#include "lib/orchestrator/postmortem.h"
 #include "lib/orchestrator/watch.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/progress.h"
@@ -118,7 +117,7 @@ static void lose_host(struct watch *w, struct channel *lost)
 	} else {
 		if (lost->ended)
 			channel_reap(lost, clock_now() + FAILURE_REAP_S);
-		postmortem_cause(lost, &why);
+		failure_describe(lost, &why);
 		failure_lose(w, lost);
 	}
 	while (first > w->s->channels && first[-1].host == lost->host)

@@ -22,5 +22,10 @@ bool failure_is_certain(struct watch *w);
 /* Returns FAILED or LOST, with the cause in `err`. Reports lost hosts to an elastic run. */
 enum supervise_end failure_blame(struct watch *w, struct error *err);
 void failure_lose(const struct watch *w, struct channel *channel); /* reports one lost host */
+/* Appends a description such as "rank 2 on 'node3' was killed by SIGKILL (9); probably out of
+ * memory". */
+void failure_describe(const struct channel *channel, struct buf *out);
+/* Appends the log's path and its last lines, indented. Appends nothing if the log is empty. */
+void failure_quote_log(const struct channel *channel, struct buf *out);
 
 #endif

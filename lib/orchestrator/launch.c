@@ -53,22 +53,6 @@ struct start {
 	bool fresh;	       /* workers have to be started */
 };
 
-/* Adds a line to the report for each failed host, up to a limit. */
-static void report_failures(struct launch *launch, const int *status, const struct error *errors,
-			    size_t failed)
-{
-	size_t told = 0;
-
-	for (size_t i = 0; told < failed && told < FAILURES_SHOWN; i++)
-		if (status[i] < 0) {
-			buf_addf(&launch->supervise.report, "  %s\n", errors[i].text);
-			told++;
-		}
-	if (told < failed)
-		buf_addf(&launch->supervise.report, "  and %zu more; see `dstrain hosts check`\n",
-			 failed - told);
-}
-
 static void report_status(void *arg, struct json *out)
 {
 	(void)arg;
@@ -121,11 +105,15 @@ static int open_sessions(struct start *start, struct error *err)
 	addresses_resolve(&start->sessions, launch->fanout);
 	heartbeat_back(start->heartbeat);
 	note_failures(start, status, errors, err);
-	if (failed > 1) {
-		report_failures(launch, status, errors, failed);
-		error_set(err, "%zu of %zu hosts cannot be used", failed, count);
-	}
-	return failed ? -1 : 0;
+	if (failed <= 1)
+		return failed ? -1 : 0;
+	for (size_t i = 0, shown = 0; i < count; i++)
+		if (status[i] < 0 && shown++ < FAILURES_SHOWN)
+			buf_addf(&launch->supervise.report, "  %s\n", errors[i].text);
+	if (failed > FAILURES_SHOWN)
+		buf_addf(&launch->supervise.report, "  and %zu more; see `dstrain hosts check`\n",
+			 failed - FAILURES_SHOWN);
+	return error_set(err, "%zu of %zu hosts cannot be used", failed, count);
 }
 
 /* Path of a worker's log, which the caller frees; NULL: none is kept. */

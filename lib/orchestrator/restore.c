@@ -8,6 +8,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/excerpt.h"
 #include "lib/checkpoint/manifest.h"
@@ -147,8 +148,7 @@ static int read_excerpt(const struct restore *restore, struct course *course,
 static int read_piece(const struct restore *restore, const struct manifest_file *file,
 		      uint64_t offset, struct buf *out, struct error *err)
 {
-	uint64_t left = file->bytes - offset;
-	size_t wanted = left < PIECE_BYTES ? (size_t)left : PIECE_BYTES;
+	size_t wanted = numbers_min(file->bytes - offset, PIECE_BYTES);
 	SCOPED_FREE char *path = path_join(restore->env.dir, file->name);
 	char *to = buf_reserve(out, wanted);
 	ssize_t got = 0;
@@ -189,9 +189,7 @@ static int send_piece(const struct restore *restore, struct channel *channel, st
 	for (size_t done = 0; status == 0 && done < piece.length; done += chunk.length) {
 		chunk.offset = course->offset + done;
 		chunk.bytes = piece.data + done;
-		chunk.length = piece.length - done;
-		if (chunk.length > CONTROL_CHUNK)
-			chunk.length = CONTROL_CHUNK;
+		chunk.length = numbers_min(piece.length - done, CONTROL_CHUNK);
 		control_put_chunk(&channel->out, course->rank, &chunk);
 	}
 	course->offset += piece.length;

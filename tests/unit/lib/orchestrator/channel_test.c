@@ -14,7 +14,7 @@
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/channel.h"
-#include "lib/orchestrator/postmortem.h"
+#include "lib/orchestrator/failure.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 
@@ -105,8 +105,8 @@ static void expect_postmortem(struct process_status status, const char *expected
 	struct buf cause = { 0 }, output = { 0 };
 
 	channel.tail[CHANNEL_TAIL - 1] = line;
-	postmortem_cause(&channel, &cause);
-	postmortem_log(&channel, &output);
+	failure_describe(&channel, &cause);
+	failure_quote_log(&channel, &output);
 	assert_non_null(strstr(buf_text(&cause), expected));
 	assert_string_equal(buf_text(&output), "last output of rank 2 on 'h':\n  bye\n");
 	buf_release(&cause);
