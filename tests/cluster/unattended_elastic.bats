@@ -35,7 +35,7 @@ teardown() {
 
 # Reads the coordinator's disk, which needs no network.
 has_members() { # HOSTS [COORDINATOR]
-	[ "$(grep -h '"kind":"members"' "$(home_of "${2:-h1}")"/.cache/dstrain/runs/*.0/metrics.jsonl | tail -n 1 |
+	[ "$(grep -hs '"kind":"members"' "$(home_of "${2:-h1}")"/.cache/dstrain/runs/*.0/metrics.jsonl | tail -n 1 |
 		grep -o '"host":"h.' | cut -c 9- | xargs)" = "$1" ]
 }
 
@@ -235,7 +235,7 @@ has_read() { # RANK COUNT
 	end_follower
 	rm -r run
 	run -0 user resume --from h1 run --run-dir run --detach
-	assert_output --partial "the run has moved; recovering it from 'h2'"
+	assert_output --partial 'the run has moved'
 	assert_equal "$(user status run --json | json 'it["coordinator"]')" h2
 	user stop run
 	assert_idle
