@@ -102,11 +102,12 @@ train_script() { # FLAG...
 		dist.init_process_group("gloo")
 		torch.manual_seed(0)
 		data, net, first = torch.randn(7, 12, 20), torch.nn.Linear(20, 2), 0
+		optimizer = torch.optim.SGD(net.parameters(), 0.02, 0.5)
 		if os.path.exists("last.pt"):
-		    first, weights, _ = torch.load("last.pt")
+		    first, weights, state = torch.load("last.pt")
 		    net.load_state_dict(weights)
+		    optimizer.load_state_dict(state)
 		print("first", first)
-		optimizer = torch.optim.SGD(net.parameters(), 0.02)
 		model = torch.nn.parallel.DistributedDataParallel(net)
 		for step in itertools.count(first + 1):
 		    x = data[step % 7, dist.get_rank()::dist.get_world_size()]
