@@ -2,6 +2,7 @@
 #include "cmd/unattended/recruiter.h"
 
 #include <stdatomic.h>
+#include <stdio.h>
 
 #include "cmd/cli/network_flags.h"
 #include "cmd/cli/train_flags.h"
@@ -45,9 +46,9 @@ static int load_run(struct recruiter *recruiter, struct error *err)
 	if (job_load(train->load, recipe, &flags.job) < 0)
 		return error_set(err, "%s", buf_text(&train->load->problems.text));
 	if (variables_resolve(&train->variables, train->load, err) < 0 ||
-	    (work[0] && workdir_adopt(dir, work, err) < 0) || train_files(train, err) < 0 ||
-	    train_inputs_resume(train, err) < 0)
+	    train_files(train, err) < 0 || train_inputs_resume(train, err) < 0)
 		return -1;
+	snprintf(train->files.workdir.id, WORKDIR_ID, "%s", work);
 	handover_digest(files, &train->files);
 	if (!json_has_text(recruiter->record, "files", files))
 		return error_set(err, "dstrain or the run's files have changed on this machine");
