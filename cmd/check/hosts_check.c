@@ -53,19 +53,6 @@ static void find_paths(struct json *paths, const char *text, const char *separat
 	}
 }
 
-static struct json *interpreter_words(const struct job *job)
-{
-	const struct opt_texts *python = &job->script.python;
-	const char *program = job_kind(job)->command_key ? job_program(job) : "";
-	struct json *words = json_array_new();
-
-	for (size_t i = 0; i < python->count; i++)
-		json_add_text(words, NULL, python->values[i]);
-	if (python->count == 0)
-		json_add_text(words, NULL, strstr(program, "/python") ? program : "python3");
-	return words;
-}
-
 /* The request of doctor.h. */
 static struct json *script_request(const struct job *job)
 {
@@ -79,8 +66,14 @@ static struct json *script_request(const struct job *job)
 		find_paths(paths, job->launch.command.values[i], "=");
 	if (script->file && file_read(&text, script->file, SCRIPT_BYTES, IGNORE_ERROR) == 0)
 		find_paths(paths, buf_text(&text), "'\"\n");
-	if (job_kind(job)->runs_python)
-		json_add(request, "python", interpreter_words(job));
+	if (job_kind(job)->runs_python && script->python.count) {
+		json_add_texts(request, "python", script->python.values, script->python.count);
+	} else if (job_kind(job)->runs_python) {
+		const char *program = job_kind(job)->command_key ? job_program(job) : "";
+
+		json_add_text(json_add_array(request, "python"), NULL,
+			      strstr(program, "/python") ? program : "python3");
+	}
 	json_add(request, "paths", paths);
 	return request;
 }

@@ -16,7 +16,6 @@
 #include "runtime/job/job_parallel.h"
 #include "runtime/model/model.h"
 
-enum { TEXT = 32 };
 enum { SHORT_TABLE = 40 }; /* rows; a longer table shows repeated blocks only once */
 
 /* Returns the memory of the rank that needs most. */
@@ -156,7 +155,7 @@ static void print_part(const char *name, double bytes)
 
 static void print_memory(const struct job *job, const struct job_memory *memory)
 {
-	printf("%s\n", units_show_bytes(memory->host).text);
+	printf(": %s\n", units_show_bytes(memory->host).text);
 	print_part("weights", memory->weights);
 	print_part("gradient", memory->gradient);
 	print_part(job->optimizer.entry->name, memory->slots);
@@ -171,14 +170,13 @@ void layers_print(const struct job_load *load, const struct model *model, size_t
 	struct job_memory memory = largest_rank(load, model, ranks);
 	size_t samples = job_rank_batch(job, job_sync_world(job, ranks)),
 	       part = job_part_batch(job, samples);
-	char parts[2 * TEXT] = "";
 
 	layers_print_table(model);
 	printf("compute per step (batch size %zu): %sFLOP\n", job->params.batch,
 	       units_show_count(model_flops(model) * (double)job->params.batch).text);
+	printf("memory per rank with %zu sample%s", samples, samples == 1 ? "" : "s");
 	if (part < samples)
-		snprintf(parts, sizeof(parts), ", %zu at a time", part);
-	printf("memory per rank with %zu sample%s%s: ", samples, samples == 1 ? "" : "s", parts);
+		printf(", %zu at a time", part);
 	print_memory(job, &memory);
 	printf("training samples: %s, mapped once per host\n",
 	       units_show_bytes(load->sample_bytes).text);
@@ -191,10 +189,8 @@ void layers_print(const struct job_load *load, const struct model *model, size_t
 	       units_show_bytes(memory.checkpoint).text);
 }
 
-static struct json *memory_json(const struct job_memory *memory)
+static void add_memory(struct json *json, const struct job_memory *memory)
 {
-	struct json *json = json_object_new();
-
 	json_add_count(json, "weights", (uint64_t)memory->weights);
 	json_add_count(json, "gradient", (uint64_t)memory->gradient);
 	json_add_count(json, "optimizer", (uint64_t)memory->slots);
@@ -204,7 +200,6 @@ static struct json *memory_json(const struct job_memory *memory)
 	json_add_count(json, "all", (uint64_t)memory->host);
 	json_add_count(json, "gpu", (uint64_t)memory->gpu);
 	json_add_count(json, "checkpoint", (uint64_t)memory->checkpoint);
-	return json;
 }
 
 struct json *layers_json(const struct job_load *load, const struct model *model, size_t ranks)
@@ -232,7 +227,7 @@ struct json *layers_json(const struct job_load *load, const struct model *model,
 		       (uint64_t)(model_flops(model) * (double)job->params.batch));
 	json_add_count(json, "rank_batch", samples);
 	json_add_count(json, "micro_batch", job_part_batch(job, samples));
-	json_add(json, "memory", memory_json(&memory));
+	add_memory(json_add_object(json, "memory"), &memory);
 	json_add_count(json, "sample_bytes", (uint64_t)load->sample_bytes);
 	if (job->model_params.lora_rank)
 		json_add_count(json, "frozen_bytes", (uint64_t)job_base_bytes(job, model));

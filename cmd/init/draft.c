@@ -23,21 +23,17 @@ static void add_comment(struct buf *out, const char *text)
 
 void draft_add(struct buf *out, const char *comment, const char *format, ...)
 {
-	size_t start = out->length;
 	va_list args;
 	SCOPED_FREE char *line = NULL;
 
 	va_start(args, format);
 	line = xvasprintf(format, args);
 	va_end(args);
-	buf_addf(out, "%s", line);
 	if (comment) {
-		buf_addf(out, " ");
-		while (out->length - start < COMMENT)
-			buf_addf(out, " ");
+		buf_addf(out, "%-*s ", COMMENT - 1, line);
 		add_comment(out, comment);
 	}
-	buf_addf(out, "\n");
+	buf_addf(out, "%s\n", comment ? "" : line);
 }
 
 char *draft_path(const struct draft *draft, const char *path)

@@ -61,18 +61,6 @@ void draft_list_omitted(struct draft *draft, const struct profile *profile, size
 	}
 }
 
-static char *show_omitted(const struct draft *draft, size_t i)
-{
-	const struct json *entry = json_at(draft->omitted, i);
-	const char *example = json_get_text(entry, "example");
-	size_t number = json_get_count(entry, "number", 1);
-
-	return xasprintf("%s (%s%s%s%s)",
-			 column_show(json_get_text(entry, "name"), number - 1).text,
-			 json_get_text(entry, "reason"), example ? ", e.g. '" : "",
-			 example ? example : "", example ? "'" : "");
-}
-
 static void show_column(struct table *table, const struct profile *profile, size_t at, size_t group)
 {
 	static const char *const kinds[] = { [CELL_NUMBER] = "number",
@@ -127,9 +115,14 @@ int draft_refuse_omitted(const struct draft *draft, const struct profile *profil
 	SCOPED_BUF struct buf list = { 0 };
 
 	for (size_t i = 0; i < count && i < LISTED; i++) {
-		SCOPED_FREE char *text = show_omitted(draft, i);
+		const struct json *entry = json_at(draft->omitted, i);
+		const char *example = json_get_text(entry, "example");
+		size_t number = json_get_count(entry, "number", 1);
 
-		buf_addf(&list, "%s%s", i ? ", " : "", text);
+		buf_addf(&list, "%s%s (%s", i ? ", " : "",
+			 column_show(json_get_text(entry, "name"), number - 1).text,
+			 json_get_text(entry, "reason"));
+		buf_addf(&list, example ? ", e.g. '%s')" : ")", example);
 	}
 	if (count > LISTED)
 		buf_addf(&list, " and %zu more", count - LISTED);

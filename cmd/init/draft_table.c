@@ -241,7 +241,6 @@ static void list_candidates(struct draft *draft, const struct profile *profile)
 static int choose_columns(struct draft *draft, struct profile *profile, struct error *err)
 {
 	const char *wanted = draft_given(draft, "data.label");
-	bool usable = false;
 
 	draft_take(draft, "data.label");
 	profile_columns(profile);
@@ -265,9 +264,9 @@ static int choose_columns(struct draft *draft, struct profile *profile, struct e
 	omit_constants(draft, profile);
 	draft_list_omitted(draft, profile, find_group(profile));
 	for (size_t i = 0; i < profile->width; i++)
-		usable =
-			usable || (i != profile->label && profile->columns[i].kind != CELL_OMITTED);
-	return usable ? 0 : draft_refuse_omitted(draft, profile, err);
+		if (i != profile->label && profile->columns[i].kind != CELL_OMITTED)
+			return 0;
+	return draft_refuse_omitted(draft, profile, err);
 }
 
 static void add_label(struct draft *draft, const struct profile *profile)

@@ -40,9 +40,6 @@ static void write_raw(struct draft *draft, const struct head *head)
 	bool gpt2 = largest < GPT2_VOCABULARY && largest >= GPT2_VOCABULARY * 9 / 10;
 	const char *layout = wide ? "uint32" : "uint16";
 
-	draft_add_files(draft, "0.1");
-	if (draft_given(draft, "data.layout"))
-		return;
 	draft_add(&draft->data, "assumed, because the file has no header", "  layout: %s", layout);
 	if (gpt2)
 		draft_add(&draft->data, "assumed to be GPT-2's", "  vocabulary: %d",
@@ -59,9 +56,8 @@ int draft_write_tokens(struct draft *draft, struct error *err)
 
 	if (draft_read_head(head, draft->path, err) < 0)
 		return -1;
-	if (has_header(head))
-		draft_add_files(draft, "0.1");
-	else
+	draft_add_files(draft, "0.1");
+	if (!has_header(head) && !draft_given(draft, "data.layout"))
 		write_raw(draft, head);
 	draft_add(&draft->data, "context length, in tokens", "  context: 64");
 	return 0;

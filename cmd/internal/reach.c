@@ -163,8 +163,7 @@ static void add_facts(struct json *facts)
 {
 	struct utsname system;
 	struct statvfs disk;
-	struct error why;
-	SCOPED_FREE char *cache = cache_path("data", "", &why);
+	SCOPED_FREE char *cache = cache_path("data", "", IGNORE_ERROR);
 	const char *home = getenv("HOME");
 	struct limit_memory memory = limit_memory();
 

@@ -268,19 +268,18 @@ static struct mixture fit_with(const struct search *search, const struct member 
 	return mixture;
 }
 
-static struct json *weights_json(const struct mixture *mixture)
+static void add_weights(struct json *to, const struct mixture *mixture)
 {
-	struct json *weights = json_array_new();
+	struct json *weights = json_add_array(to, "weights");
 
 	for (size_t j = 0; j < mixture->count; j++)
 		json_add_real(weights, NULL, mixture->weight[j]);
-	return weights;
 }
 
-static struct json *candidate_json(const struct sweep_run *run, const struct member *candidate,
-				   const struct mixture *mixture)
+static void add_candidate(struct json *list, const struct sweep_run *run,
+			  const struct member *candidate, const struct mixture *mixture)
 {
-	struct json *json = json_object_new();
+	struct json *json = json_add_object(list, NULL);
 
 	json_add_text(json, "name", run->name);
 	json_add_text(json, "run_dir", run->dir);
@@ -289,9 +288,8 @@ static struct json *candidate_json(const struct sweep_run *run, const struct mem
 		json_add_count(json, "depth", candidate->depth);
 		json_add_real(json, "loss", mixture->loss);
 		json_add_real(json, "objective", mixture->objective);
-		json_add(json, "weights", weights_json(mixture));
+		add_weights(json, mixture);
 	}
-	return json;
 }
 
 /* Adds the candidate with the lowest objective to the ensemble, if it is an improvement. */
@@ -311,15 +309,15 @@ static int choose(struct search *search, const struct sweep *sweep, struct error
 			status = member_load(&candidate, sweep->runs[i].dir, &search->train, err);
 		if (candidate.outputs)
 			mixture = fit_with(search, &candidate);
-		json_add(candidates, NULL, candidate_json(&sweep->runs[i], &candidate, &mixture));
+		add_candidate(candidates, &sweep->runs[i], &candidate, &mixture);
 		if (mixture.objective < best.objective) {
 			member_release(kept);
 			*kept = candidate;
-			candidate = (struct member){ 0 };
 			best = mixture;
 			chosen = i;
+		} else {
+			member_release(&candidate);
 		}
-		member_release(&candidate);
 	}
 	if (best.count == 0)
 		search->stopped = "all candidates diverged";
@@ -410,7 +408,7 @@ static int finish(const struct search *search)
 		json_add_text(members, NULL, search->members[j].dir);
 	json_add_text(ensemble, "run_dir", dir);
 	json_add(ensemble, "members", members);
-	json_add(ensemble, "weights", weights_json(mixture));
+	add_weights(ensemble, mixture);
 	json_add_real(ensemble, "objective", mixture->objective);
 	if (ensemble_write(dir, search->members, mixture->weight, mixture->count, &err) < 0 ||
 	    ensemble_evaluate(ensemble, dir, &err) < 0)

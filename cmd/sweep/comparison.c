@@ -284,14 +284,12 @@ static void sort_by(struct comparison *c, const struct column *column)
 		}
 }
 
-/* `word` is the heading of a column, or the whole key of the recipe; NULL: as given. */
+/* `word` is the heading of a column, or the whole key of the recipe. */
 static int comparison_sort(struct comparison *c, const char *word, struct error *err)
 {
 	SCOPED_BUF struct buf known = { 0 };
 
-	for (size_t i = 0; i < c->count; i++)
-		c->order[i] = i;
-	for (size_t i = 0; word && i < c->column_count; i++) {
+	for (size_t i = 0; i < c->column_count; i++) {
 		const struct column *column = &c->columns[i];
 
 		if (suggest_same(column->name, word) ||
@@ -301,10 +299,8 @@ static int comparison_sort(struct comparison *c, const char *word, struct error 
 		}
 		buf_addf(&known, "%s'%s'", i ? ", " : "", column->name);
 	}
-	if (word)
-		return error_set(err, "--sort: unknown column '%s'; choose from %s", word,
-				 buf_text(&known));
-	return 0;
+	return error_set(err, "--sort: unknown column '%s'; choose from %s", word,
+			 buf_text(&known));
 }
 
 /* True if a column has only the usual value, or only repeats the names of the runs. */
@@ -418,7 +414,9 @@ int comparison_print(const char *const *runs, size_t count, const struct compari
 	find_differences(&c);
 	find_best(&c);
 	add_columns(&c);
-	if (comparison_sort(&c, format->sort, &err) < 0)
+	for (size_t i = 0; i < count; i++)
+		c.order[i] = i;
+	if (format->sort && comparison_sort(&c, format->sort, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (format->json)
 		print_json(&c);

@@ -172,12 +172,12 @@ static int print_recipe(struct buf *out, const struct member *members, size_t co
 			struct error *err)
 {
 	SCOPED(settings_release) struct settings recipe = { 0 };
-	int status = 0;
 
-	for (size_t i = 0; i < count && status == 0; i++)
-		status = add_member(&recipe, members[i].dir, i, err);
+	for (size_t i = 0; i < count; i++)
+		if (add_member(&recipe, members[i].dir, i, err) < 0)
+			return -1;
 	settings_print(&recipe, out);
-	return status;
+	return 0;
 }
 
 /* The tensors of each member are followed by its mixture matrix, a multiple of the identity. */

@@ -1,8 +1,6 @@
 /* Pseudo-random numbers from seed, stream and counter, each mixed in by SplitMix64's finaliser. */
 #include "lib/base/draw.h"
 
-#include "lib/base/shuffle.h"
-
 /* Steele, Lea and Flood, "Fast splittable pseudorandom number generators" (2014), with Stafford's
  * constants. */
 static uint64_t draw_mix(uint64_t x)
@@ -26,12 +24,13 @@ uint64_t draw_below(const struct draw *draw, uint64_t counter, uint64_t bound)
 	return draw_u64(draw, counter) % bound;
 }
 
-static uint64_t draw_number_below(const void *source, uint64_t counter, uint64_t bound)
-{
-	return draw_below(source, counter, bound);
-}
-
 void draw_shuffle(const struct draw *draw, int *items, size_t count)
 {
-	shuffle((uint32_t *)items, count, draw_number_below, draw);
+	for (size_t i = count; i > 1; i--) {
+		size_t j = draw_below(draw, i, i);
+		int kept = items[i - 1];
+
+		items[i - 1] = items[j];
+		items[j] = kept;
+	}
 }

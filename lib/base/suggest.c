@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 
 enum { LONGEST = 48 };
 
@@ -28,10 +29,8 @@ static size_t suggest_distance(const char *a, const char *b, bool folds)
 		for (size_t j = 1; j <= n; j++) {
 			size_t best = row[1][j - 1] + differ(a[i - 1], b[j - 1], folds);
 
-			if (row[1][j] + 1 < best)
-				best = row[1][j] + 1;
-			if (row[2][j - 1] + 1 < best)
-				best = row[2][j - 1] + 1;
+			best = numbers_min(best, row[1][j] + 1);
+			best = numbers_min(best, row[2][j - 1] + 1);
 			if (i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] &&
 			    row[0][j - 2] + 1 < best)
 				best = row[0][j - 2] + 1;

@@ -41,11 +41,9 @@ int units_count(uint64_t *out, const char *text, struct error *err)
 	char *end;
 	unsigned long long value;
 
-	if (!isdigit((unsigned char)text[0]))
-		return error_set(err, "'%s' is not a whole number", text);
 	errno = 0;
 	value = strtoull(text, &end, 10);
-	if (*end)
+	if (!isdigit((unsigned char)text[0]) || *end)
 		return error_set(err, "'%s' is not a whole number", text);
 	if (errno == ERANGE)
 		return error_set(err, "'%s' is too large", text);

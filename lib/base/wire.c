@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/bytes.h"
 #include "lib/base/memory.h"
 
 static void wire_put(struct buf *buf, uint64_t value, size_t width)
@@ -77,11 +78,8 @@ static const unsigned char *wire_take(struct wire *wire, size_t length)
 static uint64_t wire_get(struct wire *wire, size_t width)
 {
 	const unsigned char *bytes = wire_take(wire, width);
-	uint64_t value = 0;
 
-	for (size_t i = 0; bytes && i < width; i++)
-		value |= (uint64_t)bytes[i] << (8 * i);
-	return value;
+	return bytes ? bytes_integer(bytes, width, false) : 0;
 }
 
 uint8_t wire_get_u8(struct wire *wire)

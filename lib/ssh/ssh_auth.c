@@ -26,6 +26,16 @@ struct login {
 	const char *encrypted; /* the first key file that only the agent could use */
 };
 
+static void login_release(struct login *login)
+{
+	for (size_t i = 0; i < login->count; i++) {
+		free(login->keys[i].path);
+		free(login->keys[i].public);
+	}
+	free(login->keys);
+	buf_release(&login->tried);
+}
+
 static void note_tried(struct login *login, const char *what, const char *outcome)
 {
 	buf_addf(&login->tried, "%s%s: %s", login->tried.length ? ", " : "", what, outcome);
@@ -124,11 +134,11 @@ static void read_keys(struct login *login, const struct host *host)
 static bool is_named(const struct login *login, const struct libssh2_agent_publickey *key)
 {
 	SCOPED_FREE char *blob = ssh_base64(key->blob, key->blob_len);
-	bool named = false;
 
-	for (size_t i = 0; i < login->count && !named; i++)
-		named = login->keys[i].public && strcmp(login->keys[i].public, blob) == 0;
-	return named;
+	for (size_t i = 0; i < login->count; i++)
+		if (login->keys[i].public && strcmp(login->keys[i].public, blob) == 0)
+			return true;
+	return false;
 }
 
 static bool is_rsa(const struct libssh2_agent_publickey *key)
@@ -205,28 +215,29 @@ static int try_all(struct login *login, LIBSSH2_AGENT *agent, struct error *err)
 	return status;
 }
 
-/* The methods that the server still wants after keys were tried, which may have been accepted (RFC
- * 4252, section 5.1). Caller frees; NULL: keys. */
-static char *ssh_auth_remaining(struct ssh *ssh)
+/* Asks for the methods that the server still wants, which change once it has accepted a key (RFC
+ * 4252, section 5.1). *out is NULL if there is no list; libssh2 owns it. */
+static int list_methods(const char **out, struct ssh *ssh, struct error *err)
 {
-	const char *user = ssh->host->user, *methods;
+	const char *user = ssh->host->user;
 
-	while (!(methods = libssh2_userauth_list(ssh->session, user, (unsigned)strlen(user))) &&
+	while (!(*out = libssh2_userauth_list(ssh->session, user, (unsigned)strlen(user))) &&
 	       libssh2_session_last_errno(ssh->session) == LIBSSH2_ERROR_EAGAIN)
-		if (ssh_settle(ssh, "logging in", IGNORE_ERROR) < 0)
-			return NULL;
-	return methods && !strstr(methods, "publickey") ? xstrdup(methods) : NULL;
+		if (ssh_settle(ssh, "logging in", err) < 0)
+			return -1;
+	return 0;
 }
 
 static int ssh_auth_refuse(struct login *login, struct error *err)
 {
 	const struct host *host = login->ssh->host;
-	SCOPED_FREE char *remaining = ssh_auth_remaining(login->ssh);
+	const char *remaining;
 	SCOPED_BUF struct buf text = { 0 };
 
 	login->ssh->fallback_reason = "the server refused the keys offered by libssh2";
 	login->ssh->unclear = login->rsa_refused;
-	if (remaining)
+	list_methods(&remaining, login->ssh, IGNORE_ERROR);
+	if (remaining && !strstr(remaining, "publickey"))
 		return error_set(
 			err,
 			"the server accepted a key for user '%s' but also requires '%s' "
@@ -264,10 +275,8 @@ static int ssh_auth_offer(struct ssh *ssh, struct error *err)
 	const char *user = ssh->host->user;
 	const char *methods;
 
-	while (!(methods = libssh2_userauth_list(ssh->session, user, (unsigned)strlen(user))) &&
-	       libssh2_session_last_errno(ssh->session) == LIBSSH2_ERROR_EAGAIN)
-		if (ssh_settle(ssh, "logging in", err) < 0)
-			return -1;
+	if (list_methods(&methods, ssh, err) < 0)
+		return -1;
 	if (!methods && libssh2_userauth_authenticated(ssh->session))
 		return 1;
 	if (!methods)
@@ -284,7 +293,7 @@ static int ssh_auth_offer(struct ssh *ssh, struct error *err)
 
 int ssh_log_in(struct ssh *ssh, struct error *err)
 {
-	struct login login = { .ssh = ssh };
+	SCOPED(login_release) struct login login = { .ssh = ssh };
 	LIBSSH2_AGENT *agent = NULL;
 	int status = ssh_auth_offer(ssh, err);
 
@@ -303,25 +312,18 @@ int ssh_log_in(struct ssh *ssh, struct error *err)
 		libssh2_agent_disconnect(agent);
 		libssh2_agent_free(agent);
 	}
-	for (size_t i = 0; i < login.count; i++)
-		ssh_key_release(&login.keys[i]);
-	free(login.keys);
-	buf_release(&login.tried);
 	return status < 0 ? -1 : 0;
 }
 
 static bool needs_agent(const struct host *host)
 {
-	struct login login = { 0 };
-	bool needs = true;
+	SCOPED(login_release) struct login login = { 0 };
 
 	read_keys(&login, host);
-	for (size_t i = 0; i < login.count; i++) {
-		needs = needs && login.keys[i].state != SSH_KEY_USABLE;
-		ssh_key_release(&login.keys[i]);
-	}
-	free(login.keys);
-	return needs;
+	for (size_t i = 0; i < login.count; i++)
+		if (login.keys[i].state == SSH_KEY_USABLE)
+			return false;
+	return true;
 }
 
 /* An agent that was started in this SSH session sets SSH_AGENT_PID. */

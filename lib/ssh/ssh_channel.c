@@ -214,14 +214,12 @@ static bool drain(struct ssh_channel *channel, struct ssh_stream *out)
 
 		if (sent < 0 && (errno == EAGAIN || errno == EWOULDBLOCK))
 			return false;
-		if (sent < 0 && errno == EINTR)
-			continue;
-		if (sent < 0) {
+		if (sent >= 0) {
+			buf_consume(&out->pending, (size_t)sent);
+			channel->ssh->progress = true;
+		} else if (errno != EINTR) {
 			file_close(&out->fd);
-			continue;
 		}
-		buf_consume(&out->pending, (size_t)sent);
-		channel->ssh->progress = true;
 	}
 	return true;
 }

@@ -123,10 +123,3 @@ void ssh_key_read(struct ssh_key *out, const char *path)
 	out->rsa = strstr(buf_text(&text), "BEGIN RSA") ||
 		   (out->public && strncmp(out->public, rsa_start, strlen(rsa_start)) == 0);
 }
-
-void ssh_key_release(struct ssh_key *key)
-{
-	free(key->path);
-	free(key->public);
-	*key = (struct ssh_key){ 0 };
-}

@@ -21,6 +21,5 @@ struct ssh_key {
 };
 
 void ssh_key_read(struct ssh_key *out, const char *path);
-void ssh_key_release(struct ssh_key *key);
 
 #endif

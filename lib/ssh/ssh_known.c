@@ -481,7 +481,7 @@ static int check_known(struct ssh *ssh, const struct shown_key *shown, struct er
 int ssh_check_host_key(struct ssh *ssh, struct error *err)
 {
 	struct shown_key shown = { 0 };
-	int status = 0;
+	int status;
 
 	if (ssh->host->host_key_check == HOST_KEY_NO_CHECK && !ssh->host->host_key)
 		return 0;

@@ -51,16 +51,12 @@ enum {
 
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 
-/* A private directory for the control socket and input files. Its process locks it, and may be
- * killed before it can remove it. Zeroed is valid and means no directory. */
-struct ssh_directory {
-	char *path; /* short enough for sockets */
-	int lock;
-};
-
 struct ssh_master {
 	char *name; /* of the host */
-	struct ssh_directory directory;
+	/* A private directory for the control socket and input files, with a path short enough for
+	 * sockets. This process locks it, and may be killed before it can remove it. */
+	char *directory;
+	int directory_lock;
 	char *socket; /* there, or the user's own */
 	struct opt_texts arguments;
 	struct process process;	  /* ssh itself; none if the connection is the user's */
@@ -126,7 +122,7 @@ static void remove_left(void)
 }
 
 /* The first call in a process also removes directories left behind by killed processes. */
-static int ssh_directory_make(struct ssh_directory *out, struct error *err)
+static int make_directory(struct ssh_master *master, struct error *err)
 {
 	char path[] = PLACE "/" PREFIX "XXXXXX";
 
@@ -138,21 +134,11 @@ static int ssh_directory_make(struct ssh_directory *out, struct error *err)
 		rmdir(path);
 		return -1;
 	}
-	out->path = xstrdup(path);
-	out->lock = open_directory(path);
-	if (out->lock >= 0)
-		flock(out->lock, LOCK_EX | LOCK_NB);
+	master->directory = xstrdup(path);
+	master->directory_lock = open_directory(path);
+	if (master->directory_lock >= 0)
+		flock(master->directory_lock, LOCK_EX | LOCK_NB);
 	return 0;
-}
-
-static void ssh_directory_remove(struct ssh_directory *directory)
-{
-	if (!directory->path)
-		return;
-	remove_directory(directory->path);
-	file_close(&directory->lock);
-	free(directory->path);
-	*directory = (struct ssh_directory){ 0 };
 }
 
 /* Starts ssh with the host's settings, `options`, and a command (may be NULL). */
@@ -242,10 +228,13 @@ static void master_drop(struct ssh_master *master)
 {
 	if (--master->owners > 0)
 		return;
-	ssh_directory_remove(&master->directory);
+	if (master->directory)
+		remove_directory(master->directory);
+	file_close(&master->directory_lock);
 	file_close(&master->said);
 	opt_texts_release(&master->arguments);
 	pthread_mutex_destroy(&master->lock);
+	free(master->directory);
 	free(master->name);
 	free(master->socket);
 	free(master);
@@ -334,7 +323,7 @@ static int log_in(struct ssh_master *master, const struct host *host, struct ssh
 	if (use_shared(master, host))
 		return 0;
 	free(master->socket);
-	master->socket = path_join(master->directory.path, "s");
+	master->socket = path_join(master->directory, "s");
 	for (int tries = 0; log_in_once(master, host, until, err) < 0; tries++) {
 		if (!master_is_dropped(master, err) || !ssh_pause(tries, until))
 			return -1;
@@ -356,12 +345,12 @@ int ssh_master_open(struct ssh_master **out, const struct host *host, struct ssh
 				      "current user is missing from /etc/passwd");
 	master = xcalloc(1, sizeof(*master));
 	master->name = xstrdup(host->name);
-	master->said = -1;
+	master->said = master->directory_lock = -1;
 	master->owners = 1;
 	pthread_mutex_init(&master->lock, NULL);
 	words_add(&master->arguments, "%s", program);
-	if (ssh_directory_make(&master->directory, err) < 0 ||
-	    ssh_arguments_host(&master->arguments, host, master->directory.path, err) < 0 ||
+	if (make_directory(master, err) < 0 ||
+	    ssh_arguments_host(&master->arguments, host, master->directory, err) < 0 ||
 	    ssh_launcher_open(&master->launcher, err) < 0 || log_in(master, host, until, err) < 0) {
 		ssh_master_close(master);
 		return -1;

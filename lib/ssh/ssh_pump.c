@@ -24,14 +24,6 @@
 #include "lib/system/file.h"
 #include "lib/system/thread.h"
 
-static void wake_pump(int fd)
-{
-	uint64_t one = 1;
-
-	while (write(fd, &one, sizeof(one)) < 0 && errno == EINTR)
-		;
-}
-
 /* Makes a channel with one owner and no local ends yet. */
 static struct ssh_channel *ssh_channel_new(struct ssh *ssh, enum ssh_channel_kind kind,
 					   const char *target)
@@ -169,8 +161,8 @@ static void await_work(struct ssh *ssh)
 		if (channel->state == SSH_CHANNEL_RUNNING)
 			poll_streams(ssh, &count, channel);
 	poll(ssh->polls, count, ssh->progress ? 0 : -1);
-	if (ssh->polls[0].revents && read(ssh->wake, &drained, sizeof(drained)) < 0)
-		return;
+	if (ssh->polls[0].revents)
+		eventfd_read(ssh->wake, &drained);
 }
 
 /* Some servers accept one command and hang up after it, such as TinySSH. */
@@ -253,7 +245,7 @@ void ssh_pump_stop(struct ssh *ssh)
 		pthread_mutex_lock(&ssh->lock);
 		ssh->closing = true;
 		pthread_mutex_unlock(&ssh->lock);
-		wake_pump(ssh->wake);
+		eventfd_write(ssh->wake, 1);
 		ssh_pump_join(ssh);
 	}
 	file_close(&ssh->wake);
@@ -286,23 +278,23 @@ static int remote_wait(void *state, double deadline, struct process_status *stat
 	return 1;
 }
 
-static void order(struct ssh_channel *channel, bool no_input, bool unwanted)
+static void end_input(struct ssh_channel *channel, bool unwanted)
 {
 	pthread_mutex_lock(&channel->lock);
-	channel->no_input |= no_input;
+	channel->no_input = true;
 	channel->unwanted |= unwanted;
 	pthread_mutex_unlock(&channel->lock);
-	wake_pump(channel->wake);
+	eventfd_write(channel->wake, 1);
 }
 
 static void remote_kill(void *state, int signal)
 {
-	order(state, true, signal == SIGKILL);
+	end_input(state, signal == SIGKILL);
 }
 
 static void remote_release(void *state)
 {
-	order(state, true, true);
+	end_input(state, true);
 	ssh_channel_drop(state);
 }
 
@@ -335,7 +327,7 @@ static int launch(struct ssh_channel *channel, struct ssh_wait until, bool *refu
 		ssh_channel_end(channel, &(struct process_status){ 0 });
 		return -1;
 	}
-	wake_pump(ssh->wake);
+	eventfd_write(ssh->wake, 1);
 	if (!await_end(channel, until, true))
 		return error_set(err,
 				 ssh_is_stopped(until)
@@ -462,7 +454,7 @@ int ssh_tunnel(struct ssh *ssh, const struct host *to, struct ssh_wait until, in
 	status = launch(channel, until, &refused, err);
 	if (status < 0) {
 		file_close(fd);
-		order(channel, true, true);
+		end_input(channel, true);
 	}
 	ssh_channel_drop(channel);
 	return status;

@@ -182,11 +182,11 @@ int ssh_run(struct ssh *ssh, const struct ssh_command *command, struct buf *outp
 	return status;
 }
 
-static int upload_script(char **out, const struct ssh_upload *upload, uint64_t size,
+static int upload_script(char **out, const struct ssh_upload *upload, unsigned long long size,
 			 struct error *err)
 {
 	const char *path = upload->remote_path;
-	unsigned char unique[8];
+	unsigned long long unique;
 
 	/* A damaged gzip file is noticed by the number of bytes that come out of it. */
 	if (upload->unpacked)
@@ -197,7 +197,7 @@ static int upload_script(char **out, const struct ssh_upload *upload, uint64_t s
 				 "cannot upload to '%s': the path must be absolute and have no "
 				 "special characters",
 				 path);
-	if (random_bytes(unique, sizeof(unique), err) < 0)
+	if (random_bytes(&unique, sizeof(unique), err) < 0)
 		return -1;
 	/*
 	 * If the connection is lost, the server may wait for hours, and the copy with it. Therefore
@@ -205,7 +205,7 @@ static int upload_script(char **out, const struct ssh_upload *upload, uint64_t s
 	 * be in our process group.
 	 */
 	/* clang-format off */
-	*out = xasprintf("umask 077; trap \"\" PIPE; p=\"%s\"; t=\"$p.%02x%02x%02x%02x%02x%02x%02x%02x\"; "
+	*out = xasprintf("umask 077; trap \"\" PIPE; p=\"%s\"; t=\"$p.%016llx\"; "
 		"{ %s <&3 >\"$t\" & } 3<&0; c=$! ; "
 		"(end() { kill $s; exit; }; trap end TERM; o=0; "
 		"while sleep %d & s=$! ; wait $s; n=$(wc -c <\"$t\"); [ $n -ge $((o + %d)) ]; do o=$n; done; "
@@ -217,11 +217,8 @@ static int upload_script(char **out, const struct ssh_upload *upload, uint64_t s
 		"{ echo \"only\" $n \"of %llu bytes arrived\" >&2; false; }; } && "
 		"chmod %s \"$t\" && mv -f \"$t\" \"$p\" || { rm -f \"$t\"; false; }; "
 		"s=$?; kill $w; exit $s",
-		path, unique[0], unique[1], unique[2], unique[3], unique[4], unique[5], unique[6],
-		unique[7], upload->unpacked ? "gzip -dc" : "cat", STALL_S, PIECE_BYTES,
-		(unsigned long long)size, (unsigned long long)size,
-		(unsigned long long)size, (unsigned long long)size,
-		upload->executable ? "700" : "600");
+		path, unique, upload->unpacked ? "gzip -dc" : "cat", STALL_S, PIECE_BYTES,
+		size, size, size, size, upload->executable ? "700" : "600");
 	/* clang-format on */
 	return 0;
 }

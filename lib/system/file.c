@@ -121,8 +121,8 @@ int file_sync(const char *path, struct error *err)
 	return 0;
 }
 
-static int replace_with(const char *path, int (*fill)(const void *arg, int fd), const void *arg,
-			mode_t mode, bool sync, struct error *err)
+static int replace(const char *path, int (*fill)(const void *arg, int fd), const void *arg,
+		   mode_t mode, bool sync, struct error *err)
 {
 	SCOPED_FREE char *temporary = xasprintf("%s" FILE_TEMPORARY, path);
 	SCOPED_FREE char *parent = path_parent(path);
@@ -154,32 +154,25 @@ static int write_contents(const void *arg, int fd)
 	return file_write_all(fd, contents->bytes, contents->length);
 }
 
-static int replace(const char *path, const void *bytes, size_t length, mode_t mode, bool sync,
-		   struct error *err)
-{
-	return replace_with(path, write_contents, &(struct contents){ bytes, length }, mode, sync,
-			    err);
-}
-
 int file_save_stream(const char *path, int (*fill)(const void *arg, int fd), const void *arg,
 		     struct error *err)
 {
-	return replace_with(path, fill, arg, 0666, true, err);
+	return replace(path, fill, arg, 0666, true, err);
 }
 
 int file_write(const char *path, const void *bytes, size_t length, struct error *err)
 {
-	return replace(path, bytes, length, 0600, true, err);
+	return replace(path, write_contents, &(struct contents){ bytes, length }, 0600, true, err);
 }
 
 int file_save(const char *path, const void *bytes, size_t length, struct error *err)
 {
-	return replace(path, bytes, length, 0666, true, err);
+	return replace(path, write_contents, &(struct contents){ bytes, length }, 0666, true, err);
 }
 
 int file_write_unsynced(const char *path, const void *bytes, size_t length, struct error *err)
 {
-	return replace(path, bytes, length, 0600, false, err);
+	return replace(path, write_contents, &(struct contents){ bytes, length }, 0600, false, err);
 }
 
 int file_size(uint64_t *out, const char *path, struct error *err)

@@ -2,6 +2,7 @@
 #define _DEFAULT_SOURCE /* d_type */
 #include "lib/system/folder.h"
 
+#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -142,11 +143,6 @@ void folder_release(struct folder *folder)
 	*folder = (struct folder){ 0 };
 }
 
-static bool is_digit(char c)
-{
-	return c >= '0' && c <= '9';
-}
-
 /* Compares the numbers at *a and *b, and advances both past them. */
 static int compare_numbers(const char **a, const char **b)
 {
@@ -166,7 +162,7 @@ int folder_compare(const char *a, const char *b)
 	int order = 0;
 
 	while (order == 0 && (*x || *y)) {
-		if (is_digit(*x) && is_digit(*y))
+		if (isdigit((unsigned char)*x) && isdigit((unsigned char)*y))
 			order = compare_numbers(&x, &y);
 		else
 			order = (unsigned char)*x++ - (unsigned char)*y++;

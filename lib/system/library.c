@@ -29,26 +29,16 @@ void *library_open(const char *const *names)
 	return library;
 }
 
-/* Opens those that it can. Returns the number of files left. */
-static size_t load_some(char *const *paths, bool *loaded, size_t count)
-{
-	size_t left = 0;
-
-	for (size_t i = 0; i < count; i++) {
-		loaded[i] = loaded[i] || dlopen(paths[i], RTLD_NOW | RTLD_GLOBAL);
-		left += !loaded[i];
-	}
-	return left;
-}
-
 int library_load(char *const *paths, size_t count, struct error *err)
 {
 	SCOPED_FREE bool *loaded = xcalloc(count + 1, sizeof(*loaded));
-	size_t left = count, before = count + 1;
+	bool progress = true;
 
-	while (left > 0 && left < before) {
-		before = left;
-		left = load_some(paths, loaded, count);
+	while (progress) { /* a library may need one that is listed after it */
+		progress = false;
+		for (size_t i = 0; i < count; i++)
+			if (!loaded[i] && dlopen(paths[i], RTLD_NOW | RTLD_GLOBAL))
+				loaded[i] = progress = true;
 	}
 	for (size_t i = 0; i < count; i++)
 		if (!loaded[i] && !dlopen(paths[i], RTLD_NOW | RTLD_GLOBAL))

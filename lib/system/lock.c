@@ -200,13 +200,6 @@ static void *renew_lease(void *arg)
 	return NULL;
 }
 
-static void start_renewing(struct lock *lock)
-{
-	pthread_mutex_init(&lock->mutex, NULL);
-	clock_cond_init(&lock->wake);
-	lock->renewing = thread_start(&lock->thread, renew_lease, lock, IGNORE_ERROR) == 0;
-}
-
 /* Returns 0, or an errno value: EEXIST if another process was faster. */
 static int write_record(struct lock *lock)
 {
@@ -219,7 +212,9 @@ static int write_record(struct lock *lock)
 	if (dprintf(fd, "%d %llu %s %s %s\n", own.pid, own.start, own.boot, own.pid_namespace,
 		    own.host) > 0) {
 		close(dup(fd)); /* NFS sends written data when a descriptor is closed */
-		start_renewing(lock);
+		pthread_mutex_init(&lock->mutex, NULL);
+		clock_cond_init(&lock->wake);
+		lock->renewing = thread_start(&lock->thread, renew_lease, lock, IGNORE_ERROR) == 0;
 		return 0;
 	}
 	reason = errno;

@@ -69,14 +69,12 @@ static int pipes_open(struct pipes *pipes, struct error *err)
 /* Our environment, overridden by `added`; the texts are borrowed, the caller frees the array. */
 static char **environment_with(char *const added[])
 {
-	static char *const nothing[] = { NULL };
 	size_t count = 0, kept = 0, extra = 0;
 	char **all;
 
-	added = added ? added : nothing;
 	while (environ && environ[count])
 		count++;
-	while (added[extra])
+	while (added && added[extra])
 		extra++;
 	all = xcalloc(count + extra + 1, sizeof(*all));
 	for (size_t i = 0; i < count; i++) {
@@ -268,15 +266,6 @@ static const struct process_ops spawned_ops = {
 	.release = spawned_release,
 };
 
-/* Returns 0 once the program runs, or errno if exec failed. */
-static int exec_failure(int fd)
-{
-	int reason = 0;
-	ssize_t got = TEMP_FAILURE_RETRY(read(fd, &reason, sizeof(reason)));
-
-	return got == sizeof(reason) ? reason : 0;
-}
-
 /* Returns a child of ours as a process without streams. */
 static struct process process_of(pid_t pid, bool guarded, const char *mark)
 {
@@ -296,7 +285,7 @@ static int spawn(struct process *out, struct pipes *pipes, struct program *progr
 {
 	pid_t parent = getpid(), pid;
 	struct process process;
-	int reason;
+	int reason = 0; /* errno of a failed exec */
 
 	program->failure = pipes->failure[1];
 	pid = fork();
@@ -311,7 +300,7 @@ static int spawn(struct process *out, struct pipes *pipes, struct program *progr
 	file_close(&pipes->out[1]);
 	file_close(&pipes->err[1]);
 	file_close(&pipes->failure[1]);
-	reason = exec_failure(pipes->failure[0]);
+	TEMP_FAILURE_RETRY(read(pipes->failure[0], &reason, sizeof(reason)));
 	if (reason == 0) {
 		*out = process;
 		return 0;

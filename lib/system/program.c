@@ -21,6 +21,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/base/slice.h"
 #include "lib/system/file.h"
 
 static const char path[] = "/proc/self/exe";
@@ -219,11 +220,6 @@ char *program_relative(const char *name)
 }
 
 /* elf(5): three words, then name and content, each padded to four bytes. */
-static size_t padded(size_t length)
-{
-	return (length + 3) & ~(size_t)3;
-}
-
 static void read_notes(const unsigned char *at, size_t left, char hex[DIGEST_HEX])
 {
 	ElfW(Nhdr) note;
@@ -232,8 +228,8 @@ static void read_notes(const unsigned char *at, size_t left, char hex[DIGEST_HEX
 		size_t name, whole;
 
 		memcpy(&note, at, sizeof(note));
-		name = padded(note.n_namesz);
-		whole = sizeof(note) + name + padded(note.n_descsz);
+		name = slice_round_up(note.n_namesz, 4);
+		whole = sizeof(note) + name + slice_round_up(note.n_descsz, 4);
 		if (whole > left)
 			return;
 		if (note.n_type == NT_GNU_BUILD_ID && note.n_namesz == sizeof(ELF_NOTE_GNU) &&

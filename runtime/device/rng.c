@@ -3,7 +3,6 @@
 
 #include <math.h>
 
-#include "lib/base/shuffle.h"
 #include "runtime/device/kernels.h"
 
 __extension__ typedef unsigned __int128 uint128;
@@ -73,36 +72,31 @@ double rng_normal(const struct rng *rng, uint64_t counter)
 enum { DRAWS = RNG_CHUNK / 4 };
 
 /* The draws of a chunk: first halves, then second ones, as of RNG_CHUNK. */
-struct drawn {
-	uint64_t chunk, words[2 * DRAWS];
-};
-
-static void rng_draw_chunk(const struct rng *rng, uint64_t chunk, struct drawn *drawn)
+static void rng_draw_chunk(const struct rng *rng, uint64_t chunk, uint64_t drawn[2 * DRAWS])
 {
-	kernels()->random_words(rng, chunk, (uint32_t *)drawn->words, 1);
-	drawn->chunk = chunk;
+	kernels()->random_words(rng, chunk, (uint32_t *)drawn, 1);
 }
 
 void rng_uniforms(const struct rng *rng, uint64_t first, double *out, size_t count)
 {
-	struct drawn drawn;
+	uint64_t drawn[2 * DRAWS];
 
 	for (uint64_t at = first; at < first + count; at++) {
 		if (at == first || at % DRAWS == 0)
-			rng_draw_chunk(rng, at / DRAWS, &drawn);
-		*out++ = unit(drawn.words[at % DRAWS]);
+			rng_draw_chunk(rng, at / DRAWS, drawn);
+		*out++ = unit(drawn[at % DRAWS]);
 	}
 }
 
 void rng_add_normals(const struct rng *rng, uint64_t first, double size, float *x, size_t count)
 {
 	float low[DRAWS], high[DRAWS];
-	struct drawn drawn;
+	uint64_t drawn[2 * DRAWS];
 
 	for (uint64_t at = first; at < first + count; at++, x++) {
 		if (at == first || at % DRAWS == 0) {
-			rng_draw_chunk(rng, at / DRAWS, &drawn);
-			kernels()->normal_bounds(drawn.words, size, low, high);
+			rng_draw_chunk(rng, at / DRAWS, drawn);
+			kernels()->normal_bounds(drawn, size, low, high);
 		}
 		*x += low[at % DRAWS] == high[at % DRAWS] ? low[at % DRAWS]
 							  : (float)(size * rng_normal(rng, at));
@@ -120,24 +114,18 @@ uint64_t rng_below(const struct rng *rng, uint64_t counter, uint64_t bound)
 	return below_of(rng_u64(rng, counter), bound);
 }
 
-/* Draws for a shuffle, whose counters descend. */
-struct deck {
-	const struct rng *rng;
-	struct drawn *drawn;
-};
-
-static uint64_t deck_below(const void *source, uint64_t counter, uint64_t bound)
-{
-	const struct deck *deck = source;
-
-	if (counter / DRAWS != deck->drawn->chunk)
-		rng_draw_chunk(deck->rng, counter / DRAWS, deck->drawn);
-	return below_of(deck->drawn->words[counter % DRAWS], bound);
-}
-
 void rng_shuffle(const struct rng *rng, uint32_t *items, size_t count)
 {
-	struct drawn drawn = { .chunk = UINT64_MAX };
+	uint64_t drawn[2 * DRAWS];
 
-	shuffle(items, count, deck_below, &(struct deck){ rng, &drawn });
+	for (size_t i = count; i > 1; i--) {
+		uint32_t kept = items[i - 1];
+		size_t j;
+
+		if (i == count || i % DRAWS == DRAWS - 1)
+			rng_draw_chunk(rng, i / DRAWS, drawn);
+		j = below_of(drawn[i % DRAWS], i);
+		items[i - 1] = items[j];
+		items[j] = kept;
+	}
 }

@@ -34,11 +34,14 @@ void *graph_memory(struct graph *graph, size_t bytes)
 	return block;
 }
 
+static void *graph_copy(struct graph *graph, const void *from, size_t bytes)
+{
+	return memcpy(graph_memory(graph, bytes), from, bytes);
+}
+
 static char *graph_text(struct graph *graph, const char *text)
 {
-	size_t size = strlen(text) + 1;
-
-	return memcpy(graph_memory(graph, size), text, size);
+	return graph_copy(graph, text, strlen(text) + 1);
 }
 
 struct graph *graph_new(void)
@@ -166,17 +169,13 @@ const char *graph_floats(struct graph *graph, const char *name, const struct sha
 
 const char *graph_float(struct graph *graph, float x)
 {
-	float *kept = graph_memory(graph, sizeof(*kept));
-
-	*kept = x;
-	return graph_floats(graph, NULL, &(struct shape){ 0 }, kept);
+	return graph_floats(graph, NULL, &(struct shape){ 0 }, graph_copy(graph, &x, sizeof(x)));
 }
 
 const char *graph_integers(struct graph *graph, const int64_t *x, size_t count)
 {
 	size_t bytes = count * sizeof(*x);
-	Onnx__Tensor *tensor =
-		new_tensor(graph, NULL, memcpy(graph_memory(graph, bytes), x, bytes), bytes);
+	Onnx__Tensor *tensor = new_tensor(graph, NULL, graph_copy(graph, x, bytes), bytes);
 
 	tensor->data_type = ONNX__TENSOR__TYPE__INT64;
 	tensor->dims = graph_memory(graph, sizeof(*tensor->dims));
@@ -234,8 +233,7 @@ void graph_set_integers(struct graph *graph, const char *name, const int64_t *va
 {
 	Onnx__Attribute *attribute = new_attribute(graph, name, ONNX__ATTRIBUTE__TYPE__INTS);
 
-	attribute->ints = memcpy(graph_memory(graph, count * sizeof(*values)), values,
-				 count * sizeof(*values));
+	attribute->ints = graph_copy(graph, values, count * sizeof(*values));
 	attribute->n_ints = count;
 }
 
