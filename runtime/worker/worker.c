@@ -18,6 +18,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"
@@ -27,10 +28,13 @@
 #include "lib/protocol/slot_lock.h"
 #include "lib/survey/survey_text.h"
 #include "lib/system/clock.h"
+#include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/priority.h"
+#include "lib/system/program.h"
+#include "runtime/agent/address.h"
 #include "runtime/agent/cache.h"
 #include "runtime/agent/cache_lease.h"
 #include "runtime/agent/owner_watch.h"
@@ -39,12 +43,13 @@
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/data/core/data.h"
+#include "runtime/device/cpu.h"
+#include "runtime/device/openblas.h"
 #include "runtime/job/job.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/transport/emulate.h"
 #include "runtime/worker/bench.h"
 #include "runtime/worker/contact.h"
-#include "runtime/worker/hello.h"
 #include "runtime/worker/host_data.h"
 #include "runtime/worker/inspector.h"
 #include "runtime/worker/launch.h"
@@ -75,6 +80,53 @@ struct worker {
 	bool started;		       /* lock */
 	atomic_bool ended;	       /* the ranks have ended, with any result */
 };
+
+/* Identifies this program: a copy by the checksum of its file, as a run marks its program so;
+ * otherwise by the build, as the orchestrator started its own file. */
+static void identify(char hex[DIGEST_HEX])
+{
+	const char *run = getenv("DSTRAIN_RUN");
+
+	if (run && *run)
+		program_own_checksum(hex);
+	else
+		program_build_id(hex);
+}
+
+/* Kernels of matrix products; the caller frees them. */
+static char *products_kernels(void)
+{
+	const char *openblas = openblas_name();
+
+	return openblas ? xasprintf("%s and %s", cpu_kernel(), openblas) : xstrdup(cpu_kernel());
+}
+
+/* Sends the first message, which describes this binary and machine. Returns its kills_file; caller
+ * frees. */
+static char *hello_send(struct outbox *outbox)
+{
+	struct utsname system;
+	char digest[DIGEST_HEX] = "";
+	char release[] = DSTRAIN_VERSION;
+	struct control_hello hello = { .release = release, .digest = digest };
+	struct buf frame = { 0 };
+
+	uname(&system);
+	identify(digest);
+	hello.machine = system.machine;
+	hello.address = address_reached_by();
+	hello.kernel = products_kernels();
+	hello.kills_file = limit_kills_file();
+	hello.pid = (uint32_t)getpid();
+	hello.cores = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
+	hello.memory_bytes = limit_memory().bytes;
+	hello.wall_s = clock_wall();
+	control_put_hello(&frame, &hello);
+	outbox_send(outbox, &frame);
+	free(hello.address);
+	free(hello.kernel);
+	return hello.kills_file;
+}
 
 static void send_failure(struct worker *worker, struct error *err)
 {

@@ -79,7 +79,7 @@ class Inputs(_paths.Resolver):
 
 
 class Folders(_paths.Resolver):
-    """Creates a directory that lib/provision/folders.c has deferred, before a write to it."""
+    """Creates a directory that provision_directory.c has deferred, before a write to it."""
 
     name = "folders"
     needs = "open", "mkdir", "replace", "save"
