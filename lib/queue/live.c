@@ -207,10 +207,11 @@ static void take_status(struct live *live, const struct queue_job *job, const st
 	const struct json *members = json_at(changes, json_size(changes) - 1);
 	/* After the loss of a host, the job has fewer ranks than slots. */
 	size_t ranks = (size_t)json_get_count(members, "ranks", queue_job_slots(job));
+	bool advances = step > live->step;
 
 	if (json_get(status, "rank_batch"))
 		take_batch(live, json_get_real(status, "rank_batch", 0) * (double)ranks);
-	if (step > live->step)
+	if (advances)
 		live->done += (double)(step - live->step) * live->scale;
 	live->step = step ? step : live->step;
 	live->steps = json_get_count(status, "steps", live->steps);
@@ -219,7 +220,7 @@ static void take_status(struct live *live, const struct queue_job *job, const st
 		live->resized = 0;
 	if (live->resized > 0 || !live->trains || live->starting > 0)
 		live->since = 0;
-	else
+	else if (advances) /* a resumed run reports its step while it is still starting */
 		measure(live, job, ranks);
 	take_lost(live, status);
 }
