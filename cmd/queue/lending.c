@@ -24,10 +24,11 @@
 #include "lib/system/fanout.h"
 #include "lib/system/log.h"
 
-#define STATUS_S 1.0
-#define KILL_S	 10.0
-#define LOOK_S	 0.25
-#define RETRY_S	 2.0 /* after a failed login */
+#define STATUS_S   1.0
+#define KILL_S	   10.0
+#define WITHDRAW_S 5.0
+#define LOOK_S	   0.25
+#define RETRY_S	   2.0 /* after a failed login */
 
 enum { WIDTH = 32 };
 
@@ -295,6 +296,21 @@ static void choose_cheapest(struct reclaim *reclaim, const struct reclaim *probe
 			add_target(reclaim, queue_loan_of(queue, hosts[i].machine)->name);
 }
 
+/* Waits until the server has withdrawn its claim, which is its last login to the host. A server
+ * that hangs must not keep the host from its lender. */
+static void await_withdrawal(const struct job_queue *queue, const struct queue_loan *loan)
+{
+	double deadline = clock_now() + WITHDRAW_S;
+
+	while (server_is_active(queue) && clock_now() < deadline) {
+		SCOPED_JSON struct json *view = queue_serve_view(queue);
+
+		if (json_get(json_get(view, "withdrawn"), loan->name))
+			return;
+		clock_sleep(LOOK_S);
+	}
+}
+
 static void check_target(void *arg, size_t i)
 {
 	const struct reclaim *reclaim = arg;
@@ -309,6 +325,8 @@ static void check_target(void *arg, size_t i)
 	} else if (check_jobs(reclaim->queue, loan, &target->why) == 0) {
 		int found = check_host(loan, true, &target->why);
 
+		if (found == 0)
+			await_withdrawal(reclaim->queue, loan);
 		target->status = found < 0 ? EXIT_LOST : found ? EXIT_FAILED : EXIT_DONE;
 	}
 }

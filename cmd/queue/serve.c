@@ -126,6 +126,8 @@ static bool is_asking(const struct server *server, const struct queue_job *job)
 		const struct machine *machine =
 			machines_find(&server->machines, job->hosts[i].machine);
 
+		if (machine && machine->loaned && clock_wall() > job->changed + ANSWER_S)
+			continue; /* other jobs would take the slots that are being freed for it */
 		if (machine && machine->asked == 0 && clock_now() < machine->began + ANSWER_S)
 			return true;
 	}
@@ -289,6 +291,19 @@ static struct json *view_job(struct server *server, const struct queue_decision 
 	return json;
 }
 
+/* Lists the reclaimed hosts to which this server no longer logs in. */
+static void add_withdrawn(struct json *hosts, const struct server *server)
+{
+	for (size_t i = 0; i < server->queue->loan_count; i++) {
+		const struct queue_loan *loan = &server->queue->loans[i];
+		const struct machine *machine = machines_find(&server->machines, loan->machine);
+
+		if (loan->state == LOAN_RECLAIMING &&
+		    (!machine || (machine->reclaimed && !machine->query && !machine->sent.slots)))
+			json_add_bool(hosts, loan->name, true);
+	}
+}
+
 /* Writes the state that `dstrain queue` shows, if it has changed. */
 static void show(struct server *server, const struct queue_decision *decision)
 {
@@ -307,6 +322,7 @@ static void show(struct server *server, const struct queue_decision *decision)
 		if (json_size(json))
 			json_add(jobs, units_format("%u", job->id).text, TAKE(json));
 	}
+	add_withdrawn(json_add_object(view, "withdrawn"), server);
 	json_print(view, 0, &text);
 	if (!server->view || strcmp(text.data, server->view) != 0) {
 		SCOPED_FREE char *path = path_join(server->queue->journal.dir, VIEW);

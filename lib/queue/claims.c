@@ -60,6 +60,7 @@ void claims_update(struct machines *machines, const struct queue_decision *decis
 		struct claim *claim = &claims[i];
 
 		claim->waits &= machine->others || machine->claimed || machine->yields;
+		claim->waits &= !machine->reclaimed;
 		if (claim->slots < machine->has)
 			claim->slots = machine->has;
 		if (machine->claim.waits && claim->slots > machine->claim.slots)

@@ -237,6 +237,8 @@ static bool is_due(const struct machine *machine)
 	if (machine->claim.waits)
 		age_s = strcmp(machine->name, "local") == 0 ? SOON_S
 							    : fmin(SOON_S + waited_s / 4, USED_S);
+	if (machine->reclaimed && !machine->sent.slots && !machine->worker_count && !machine->error)
+		age_s = INFINITY; /* it may be returned at any moment */
 	return machine->asked <= machine->needed || clock_now() >= machine->asked + age_s ||
 	       machine->claim.slots != machine->sent.slots ||
 	       machine->claim.waits != machine->sent.waits;

@@ -93,6 +93,7 @@ trains_on() { # RUN HOST
 	assert_equal "$(queue reclaim 1)" h2
 	no_worker_on h2
 	refute grep '"yield"' "$journal"
+	assert_equal "$(lab exec h2 find /tmp/dstrain-slots -name 'claim,*')" ''
 
 	read -r server _ <state/dstrain/queue/serve.lock.holder
 	kill -STOP "$server"
