@@ -283,6 +283,21 @@ static bool is_changed(const struct queue_job *job, const size_t *slots, bool *g
 	return changed;
 }
 
+/* True if a running job would only add slots while another job is about to start. The resize could
+ * delay that start, which waits for all changes on its machines. */
+static bool defers_growth(const struct queue_decision *decision, size_t i)
+{
+	const struct queue_job *jobs = decision->queue->jobs;
+
+	for (size_t k = 0; k < jobs[i].host_count; k++)
+		if (decision->jobs[i].slots[k] < jobs[i].hosts[k].has)
+			return false;
+	for (size_t other = 0; other < decision->count; other++)
+		if (jobs[other].state == QUEUE_WAITING && decision_slots(decision, other))
+			return true;
+	return false;
+}
+
 void dispatch(const struct dispatch_env *env, const struct queue_decision *decision)
 {
 	size_t loan_events = env->queue->loan_events; /* a further event outdates the decision */
@@ -299,7 +314,7 @@ void dispatch(const struct dispatch_env *env, const struct queue_decision *decis
 
 			if (!grows)
 				lives_get(env->lives, job->id)->chosen = 0;
-			if (!changes || grows != growth ||
+			if (!changes || grows != growth || (has && defers_growth(decision, i)) ||
 			    (grows &&
 			     (!are_free(env, decision, i) || !are_fresh(env, decision, i))))
 				continue;
