@@ -360,17 +360,19 @@ static void decide_pool(struct pool *pool)
 		free((void *)(uintptr_t)pool->jobs[i].step_s);
 }
 
-/* Lets fixed jobs keep what they have, and takes it out of the pool. */
+/* Lets fixed jobs keep what they have, and takes it out of the pool. The slots of a preempted job
+ * stay in the pool, or small jobs would take them one by one from the job that it stops for. */
 static void keep_fixed(struct queue_decision *decision, size_t *free)
 {
 	for (size_t i = 0; i < decision->count; i++) {
 		const struct queue_job *job = job_of(decision, i);
 		struct decision_job *out = &decision->jobs[i];
+		bool preempted = job->stops && !job->held && job->state == QUEUE_RUNNING;
 
 		out->slots = xcalloc(job->host_count + 1, sizeof(*out->slots));
 		out->why = NULL;
 		out->ends_s = NAN;
-		for (size_t k = 0; out->fixed && k < job->host_count; k++) {
+		for (size_t k = 0; out->fixed && !preempted && k < job->host_count; k++) {
 			struct machine *machine =
 				machines_find(decision->machines, job->hosts[k].machine);
 			size_t has = job->hosts[k].has, *left;

@@ -127,7 +127,7 @@ struct example {
 	size_t least, most;
 	const char *gets;
 	double duration_s, restart_s, step_s[2]; /* step_s: measured on one and two ranks */
-	bool fixed;
+	bool fixed, stops;
 };
 
 #define JOB(now, min, max, then) .has = now, .least = min, .most = max, .gets = then
@@ -145,6 +145,8 @@ static struct job_queue queue_of(struct drawn *drawn, const struct example *exam
 					   .hosts = drawn->hosts[i],
 					   .least = example->least,
 					   .most = example->most,
+					   .stops = example->stops,
+					   .state = example->stops ? QUEUE_RUNNING : QUEUE_WAITING,
 					   .submitted = (double)i };
 		for (size_t m = 0; m < MACHINES; m++)
 			if (example->has[m] != '-')
@@ -204,6 +206,15 @@ static void a_minimum_prefers_own_hosts_and_growth_prefers_loans(void **state)
 		       EXAMPLES({ JOB("2222", 2, 8, "2022") }, { JOB("0000", 2, 2, "0200") }));
 	assert_decides("fifo",
 		       EXAMPLES({ JOB("0000", 4, 8, "2200") }, { JOB("0000", 1, 1, "0000") }));
+}
+
+static void freed_slots_wait_for_the_job_that_preempted(void **state)
+{
+	(void)state;
+	assert_decides("least",
+		       EXAMPLES({ JOB("00--", 4, 4, "22--") },
+				{ JOB("10--", 1, 1, "00--"), .fixed = true, .stops = true },
+				{ JOB("00--", 1, 1, "00--") }));
 }
 
 static void others_make_way_for_a_job_that_refuses_loans(void **state)
@@ -309,6 +320,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_slot_is_given_twice),
 		cmocka_unit_test(a_minimum_prefers_own_hosts_and_growth_prefers_loans),
+		cmocka_unit_test(freed_slots_wait_for_the_job_that_preempted),
 		cmocka_unit_test(others_make_way_for_a_job_that_refuses_loans),
 		cmocka_unit_test(fifo_blocks_where_aryl_backfills),
 		cmocka_unit_test(aryl_starts_short_jobs_and_grows_long_jobs),
