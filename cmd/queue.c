@@ -60,9 +60,16 @@ static const struct {
 	{ "retry", "dstrain queue resume" },   { "restart", "dstrain queue resume" },
 };
 
-static int check_change(const struct subcommand *change, const struct queue_job *job,
+static int check_change(const struct subcommand *change, const struct job_queue *queue, unsigned id,
 			struct error *err)
 {
+	const struct queue_job *job = job_queue_find(queue, id);
+
+	for (size_t i = 0; strcmp(change->word, "resume") == 0 && i < job->host_count; i++)
+		if (!job->hosts[i].loaned && queue_loan_of(queue, job->hosts[i].machine))
+			return error_set(
+				err, "job %u lists host '%s', which is on loan; reclaim it first",
+				id, job->hosts[i].name);
 	if (job->state == QUEUE_DONE && strcmp(change->word, "rm") != 0)
 		return error_set(err, "job %u (%s) has already finished", job->id, job->name);
 	if (job->state == QUEUE_FAILED && strcmp(change->word, "pause") == 0)
@@ -91,7 +98,7 @@ static int select_jobs(struct job_ids *ids, const struct job_queue *queue,
 		if (job_ids_parse(ids, queue, flags->train.common.operands[i], err) < 0)
 			return -1;
 	for (size_t i = 0; i < ids->count; i++)
-		if (check_change(change, job_queue_find(queue, ids->entries[i].id), err) == 0)
+		if (check_change(change, queue, ids->entries[i].id, err) == 0)
 			ids->entries[kept++] = ids->entries[i];
 		else if (ids->entries[i].named)
 			return -1;
@@ -333,6 +340,9 @@ static const struct help_item queue_examples[] = {
 	{ "queue resume 3", NULL },
 	{ "queue top 4", "Run job 4 next" },
 	{ "queue rm 3 5-9", "Remove several jobs" },
+	{ "queue policy aryl", "Schedule as Aryl does" },
+	{ "queue lend inference.yaml", "Lend hosts to the queue, then take two back" },
+	{ "queue reclaim 2", NULL },
 	{ "queue serve", "Restart the queue, for example from cron" },
 	{ 0 },
 };

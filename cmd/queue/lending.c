@@ -45,6 +45,47 @@ struct reclaim {
 	size_t count;
 };
 
+/* True if the run trains without the host. Its checkpoint has then reached its new hosts. */
+static bool has_moved(const struct queue_job *job, const struct queue_host *host)
+{
+	SCOPED_JSON struct json *status = NULL;
+	const struct json *members, *hosts;
+
+	control_client_ask(job->run_dir, control_client_request("status"), STATUS_S, &status);
+	members = json_get(status, "members");
+	if (!json_size(members))
+		return !host->used && json_get_count(status, "step", 0) > 0;
+	hosts = json_get(json_at(members, json_size(members) - 1), "hosts");
+	for (size_t i = 0; i < json_size(hosts); i++)
+		if (json_has_text(json_at(hosts, i), "host", host->name))
+			return false;
+	return true;
+}
+
+/* Fails while a job runs on the host, or may need a checkpoint from there. */
+static int check_jobs(const struct job_queue *queue, const struct queue_loan *loan,
+		      struct error *err)
+{
+	for (size_t i = 0; i < queue->count; i++) {
+		const struct queue_job *job = &queue->jobs[i];
+		const struct queue_host *host = queue_job_host(job, loan->machine);
+		bool runs = queue_job_slots(job) > 0;
+
+		if (!host || !host->visited ||
+		    (runs && !host->has && job->run_dir && has_moved(job, host)))
+			continue;
+		if (runs && host->used)
+			return error_set(err, "job %u has not left it yet", job->id);
+		if (job->state != QUEUE_REMOVED && !job->succeeded && job->run_dir &&
+		    !catalog_is_collected(job->run_dir))
+			return error_set(err,
+					 "it may have the only copy of a checkpoint of job %u, "
+					 "until that job resumes or is removed",
+					 job->id);
+	}
+	return 0;
+}
+
 static int check_loan(const struct job_queue *queue, const struct json *event, struct error *err)
 {
 	const char *name = json_get_text(event, "host"), *machine = json_get_text(event, "machine");
@@ -80,15 +121,49 @@ static struct json *lend_event(struct host *host)
 	return event;
 }
 
+/* A host with a wrong or former address cannot be returned, so new settings end its reclaim. */
+static void end_replaced(struct job_queue *queue, const struct json *event, struct json *events)
+{
+	const struct queue_loan *loan = queue_loan_find(queue, json_get_text(event, "host"));
+	struct json *end;
+
+	if (!loan || loan->state != LOAN_RECLAIMING ||
+	    json_has_text(loan->facts, "settings", json_get_text(event, "settings")) ||
+	    check_jobs(queue, loan, IGNORE_ERROR) < 0)
+		return;
+	end = journal_event("return", 0);
+	json_add_text(end, "host", loan->name);
+	queue_loans_apply(queue, end);
+	json_add(events, NULL, end);
+}
+
+/* A name as `reclaim` prints it keeps the settings of its last loan. */
+static struct json *repeated_event(const struct queue_loan *loan)
+{
+	static const char *const keys[] = { "host", "machine", "gpus", "settings" };
+	struct json *event = journal_event("lend", 0);
+
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
+		json_add_text(event, keys[i], json_get_text(loan->facts, keys[i]));
+	json_add_count(event, "slots", loan->slots);
+	return event;
+}
+
 /* Checks all hosts before it writes any event. Requires the journal's lock. */
-static int lend_hosts(struct job_queue *queue, const struct hosts *hosts, struct error *err)
+static int lend_hosts(struct job_queue *queue, const struct hosts *hosts, const char *spec,
+		      struct error *err)
 {
 	SCOPED_JSON struct json *events = json_array_new();
+	SCOPED_FREE char *names = xasprintf(",%s,", spec);
 
 	for (size_t i = 0; i < hosts->count; i++) {
 		const struct queue_loan *loan = queue_loan_find(queue, hosts->entries[i].name);
-		SCOPED_JSON struct json *event = lend_event(&hosts->entries[i]);
+		SCOPED_FREE char *name = xasprintf(",%s,", hosts->entries[i].name);
+		SCOPED_JSON struct json *event = loan && strstr(names, name)
+							 ? repeated_event(loan)
+							 : lend_event(&hosts->entries[i]);
 
+		end_replaced(queue, event, events);
 		if (check_loan(queue, event, err) < 0) {
 			error_prefix(err, "cannot lend '%s'", hosts->entries[i].name);
 			return EXIT_USAGE;
@@ -115,7 +190,7 @@ int queue_lend(struct job_queue *queue, const struct flags *flags)
 	if (network_flags_hosts(&hosts, flags->operands[1], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (server_retire(queue, false, &err) == 0 && job_queue_lock(queue, &err) == 0)
-		status = lend_hosts(queue, &hosts, &err);
+		status = lend_hosts(queue, &hosts, flags->operands[1], &err);
 	journal_unlock(&queue->journal);
 	if (status != EXIT_DONE)
 		return output_failure(status, &err);
@@ -159,7 +234,7 @@ static int record(struct reclaim *reclaim, bool returns, struct error *err)
 		SCOPED_JSON struct json *event = journal_event(returns ? "return" : "reclaim", 0);
 
 		if (!loan)
-			return error_set(err, "the queue's journal has been replaced");
+			continue;
 		json_add_text(event, "host", target->name);
 		if ((returns ? loan->state == LOAN_RECLAIMING && target->status == EXIT_DONE
 			     : loan->state != LOAN_RETURNED && !loan->counted) &&
@@ -177,53 +252,8 @@ static int choose_named(struct reclaim *reclaim, const char *spec, struct error 
 		add_target(reclaim, spec);
 	else if (network_flags_hosts(&hosts, spec, err) < 0)
 		return -1;
-	for (size_t i = 0; i < hosts.count; i++) {
-		if (!queue_loan_find(reclaim->queue, hosts.entries[i].name))
-			return error_set(err, "host '%s' is not on loan; see `dstrain queue`",
-					 hosts.entries[i].name);
+	for (size_t i = 0; i < hosts.count; i++)
 		add_target(reclaim, hosts.entries[i].name);
-	}
-	return 0;
-}
-
-/* True if the run trains without the host. Its checkpoint has then reached its new hosts. */
-static bool has_moved(const struct queue_job *job, const struct queue_host *host)
-{
-	SCOPED_JSON struct json *status = NULL;
-	const struct json *members, *hosts;
-
-	control_client_ask(job->run_dir, control_client_request("status"), STATUS_S, &status);
-	members = json_get(status, "members");
-	if (!json_size(members))
-		return !host->used && json_get_count(status, "step", 0) > 0;
-	hosts = json_get(json_at(members, json_size(members) - 1), "hosts");
-	for (size_t i = 0; i < json_size(hosts); i++)
-		if (json_has_text(json_at(hosts, i), "host", host->name))
-			return false;
-	return true;
-}
-
-/* Fails while a job runs on the host, or may need a checkpoint from there. */
-static int check_jobs(const struct job_queue *queue, const struct queue_loan *loan,
-		      struct error *err)
-{
-	for (size_t i = 0; i < queue->count; i++) {
-		const struct queue_job *job = &queue->jobs[i];
-		const struct queue_host *host = queue_job_host(job, loan->machine);
-		bool runs = queue_job_slots(job) > 0;
-
-		if (!host || !host->visited ||
-		    (runs && !host->has && job->run_dir && has_moved(job, host)))
-			continue;
-		if (runs && host->used)
-			return error_set(err, "job %u has not left it yet", job->id);
-		if (job->state != QUEUE_REMOVED && !job->succeeded && job->run_dir &&
-		    !catalog_is_collected(job->run_dir))
-			return error_set(err,
-					 "it may have the only copy of a checkpoint of job %u, "
-					 "until that job resumes or is removed",
-					 job->id);
-	}
 	return 0;
 }
 
@@ -318,7 +348,10 @@ static void check_target(void *arg, size_t i)
 	const struct queue_loan *loan = queue_loan_find(reclaim->queue, target->name);
 
 	target->status = EXIT_FAILED;
-	if (!loan || loan->state == LOAN_RETURNED) {
+	if (!loan) {
+		target->status = EXIT_USAGE;
+		error_set(&target->why, "it was never lent; see `dstrain queue`");
+	} else if (loan->state == LOAN_RETURNED) {
 		target->status = EXIT_DONE;
 	} else if (loan->state == LOAN_LENT) {
 		error_set(&target->why, "it has been lent again");
@@ -344,7 +377,7 @@ static double check_targets(struct reclaim *reclaim, struct error *err)
 	for (size_t i = 0; i < reclaim->count; i++) {
 		const struct target *target = &reclaim->targets[i];
 
-		if (target->status != EXIT_DONE &&
+		if (target->status != EXIT_DONE && target->status != EXIT_USAGE &&
 		    queue_loan_find(queue, target->name)->state == LOAN_RECLAIMING)
 			wait_s = fmax(wait_s, target->status == EXIT_LOST ? RETRY_S : LOOK_S);
 	}
@@ -371,7 +404,7 @@ static int report(const struct reclaim *reclaim, size_t wanted, bool as_json)
 
 			json_add_text(entry, "host", target->name);
 			json_add_text(entry, "why", target->why.text);
-			log_error("'%s' is not free: %s", target->name, target->why.text);
+			log_error("cannot return '%s': %s", target->name, target->why.text);
 			status = status == EXIT_LOST ? status : target->status;
 		} else if (as_json) {
 			json_add_text(hosts, NULL, target->name);

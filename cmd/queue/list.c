@@ -265,7 +265,11 @@ static void add_loan(struct json *json, struct table *table, const struct job_qu
 	json_add_count(json, "used", used);
 	json_add(json, "jobs", jobs);
 	json_add_real(json, "cost", priced->cost);
-	json_add_text(json, "effect", used ? buf_text(&effect) : "affects no job");
+	if (!used)
+		buf_addf(&effect, "%s",
+			 loan->state == LOAN_LENT ? "affects no job"
+						  : "not yet found free by `queue reclaim`");
+	json_add_text(json, "effect", buf_text(&effect));
 	table_add_pair(table, loan->name, "%s", json_get_text(json, "state"));
 	table_add(table, "%zu of %zu", used, loan->slots);
 	table_add(table, "%.2f", priced->cost);
@@ -285,8 +289,8 @@ static void add_loans(struct json *list, struct table *table, const struct job_q
 			ARRAY_APPEND(hosts, count, host);
 	}
 	reclaim_choose(queue, hosts, count, 0);
-	table_head(table,
-		   (const char *const[]){ "on loan", "state", "slots", "cost", "a reclaim", NULL });
+	table_head(table, (const char *const[]){ "on loan", "state", "slots", "cost",
+						 "effect of a reclaim", NULL });
 	for (size_t i = 0; i < count; i++)
 		add_loan(json_add_object(list, NULL), table, queue, &hosts[i]);
 }

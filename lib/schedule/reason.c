@@ -70,6 +70,8 @@ char *schedule_reason(const size_t *slots, const struct schedule_env *env, size_
 		buf_addf(&out, "paused by the user");
 	else if (!slots[job])
 		explain_waiting(&out, slots, env, self);
+	else if (slots[job] > self->least && stretch_saves(self, self->least, slots[job]) <= 0)
+		buf_addf(&out, "using idle slots, without a gain");
 	else if (slots[job] > self->least)
 		buf_addf(&out, "%zu more than its minimum slot count, which saves %s",
 			 slots[job] - self->least,

@@ -61,6 +61,26 @@ trains_on() { # RUN HOST
 	assert_equal "$(queue reclaim 1)" h3
 }
 
+@test "a wrong address can be corrected, a name keeps its settings, and an unknown host delays no other" {
+	echo 'hosts: {h2: {port: 2222}}' >wrong.yaml
+	queue lend wrong.yaml
+	run -3 queue reclaim h2 --timeout 1s
+	shows 'reclaiming .*not yet found free'
+	queue lend h2:4
+	run -2 queue reclaim h2,h3
+	assert_line h2
+	queue lend h2
+	shows 'h2 +lent +0 of 4'
+}
+
+@test "a failed job cannot resume on a host that has since been lent" {
+	queue add --hosts h2 -- false
+	until_true shows ' failed '
+	queue lend h2
+	run -2 queue resume 1
+	assert_output --partial 'on loan'
+}
+
 @test "invalid loans and reclaims change nothing" {
 	queue lend h2
 	queue add --hosts h1 -- sleep 1000
@@ -69,8 +89,8 @@ trains_on() { # RUN HOST
 	run -2 queue lend h2:4
 	assert_output --partial 'on loan with other settings'
 	run -2 queue lend local:2
-	run -2 queue reclaim h2 h3
-	assert_output --partial "host 'h3' is not on loan"
+	run -2 queue reclaim h3
+	assert_output --partial "'h3': it was never lent"
 	run -2 queue add recipe.yaml --hosts h1,h2
 	assert_output --partial "host 'h2' is on loan"
 	chown nobody state/dstrain/queue
