@@ -116,7 +116,7 @@ FEATURES = {
     "shares": Feature("divide batches unequally", "torch", [
         Row("torch.utils._pytree", "tree_flatten tree_unflatten"),
         Row("torch.nn:Module()", "_backward_hooks _buffers _forward_hooks _forward_pre_hooks"),
-        Row("torch:Tensor", "_backward_hooks"),
+        Row("torch:Tensor", "_backward_hooks _version"),
         Row("node:MeanBackward0", "_saved_self_sizes", until=(1, 13)),
         Row("node:MeanBackward0", "_saved_self_sym_sizes", since=(2, 6)),
         Row("node:NllLossBackward0", "_saved_reduction _saved_self _saved_total_weight"),
