@@ -81,16 +81,29 @@ assert_same_weights() { # FILE FILE
 	END
 }
 
-@test "a built-in run loses a host, regains it and finishes while the starting machine is offline" {
-	begin run 5 --unattended --ranks 1..3 --set train.steps=300 --set fault.compute=100ms --set model=softmax
+assert_undisturbed() { # STEPS
+	user run run/recipe.yaml --hosts local:3 --run-dir whole --quiet --set fault.compute=0s --set train.steps="$1"
+	assert_same_weights {run,whole}/checkpoints/step-"$1"/model.safetensors
+	assert_equal "$(sed -n 's/^{"kind":"step","step":\([0-9]*\).*/\1/p' run/metrics.jsonl)" "$(seq "$1")"
+	assert_idle
+}
+
+@test "a built-in run loses a host and regains it while the starting machine is offline" {
+	begin run 5 --unattended --ranks 1..3 --set train.steps=100000 --set fault.compute=100ms --set model=softmax
 	lose_and_regain h2 'h1 h3'
-	wait_for 120 has_ended
+	lab run -- ip link set eth0 up
+	until_true user stop run
+	assert_undisturbed "$(json 'it["step"]' <run/result.json)"
+}
+
+# bats test_tags=extended
+@test "a built-in run loses a host, regains it and finishes while the starting machine is offline" {
+	begin run 5 --unattended --ranks 1..3 --set train.steps=900 --set fault.compute=100ms --set model=softmax
+	lose_and_regain h2 'h1 h3'
+	wait_for 300 has_ended
 	lab run -- ip link set eth0 up
 	wait "$pid"
-	user run run/recipe.yaml --hosts local:3 --run-dir whole --quiet --set fault.compute=0s
-	assert_same_weights {run,whole}/checkpoints/step-300/model.safetensors
-	assert_equal "$(sed -n 's/^{"kind":"step","step":\([0-9]*\).*/\1/p' run/metrics.jsonl)" "$(seq 300)"
-	assert_idle
+	assert_undisturbed 900
 }
 
 # The script trains until /root/go exists, or for the given number of steps.

@@ -151,6 +151,7 @@ for category, entries in json.load(sys.stdin).items():
 @test "every environment variable that the sources read" {
 	while read -r name; do
 		case $name in
+		DSTRAIN_ALERT | DSTRAIN_NAME | DSTRAIN_NOTIFY) ;; # from a run to its watchdog
 		DSTRAIN_QUEUE_*) has dstrain-queue.1 "$name" ;;
 		*) has dstrain.1 "$name" ;;
 		esac

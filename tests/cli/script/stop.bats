@@ -1,5 +1,5 @@
 #!/usr/bin/env bats
-# Stopping a command: which of its processes gets which signal. Its streams and its umask.
+# Stopping a script: which of its processes gets which signal. Its streams and its umask.
 # shellcheck disable=SC2016,SC2154 # programs in single quotes; names of dstrain.bash
 
 load ../../support/dstrain
