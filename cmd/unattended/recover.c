@@ -151,7 +151,8 @@ static void warn_of_secrets(const char *dir)
 
 	for (size_t i = 0; env && i < env->count; i++)
 		if (!strchr(env->values[i], '=') && !getenv(env->values[i]))
-			log_warn("'%s' is not set, so new and rebooted hosts cannot join", env->values[i]);
+			log_warn("'%s' is not set, so new and rebooted hosts cannot join",
+				 env->values[i]);
 }
 
 int recover_find(struct run *out, const char *word, struct error *err)

@@ -202,7 +202,7 @@ all_suspended() { # PID
 }
 
 @test "a suspended orchestrator is reported, and commands time out" {
-	detached run
+	detached run --patience 10m
 	kill -STOP "$orchestrator"
 	wait_for 60 all_suspended "$orchestrator"
 	run -0 ./dstrain ps
