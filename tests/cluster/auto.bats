@@ -226,6 +226,8 @@ compressed() { # RATE [FLAGS]
 }
 
 @test "a run that measures links can be seen, and stopped from elsewhere" {
+	local -x XDG_STATE_HOME=$PWD/state # ps would wait for the suspended runs of other tests
+
 	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run --set sync=auto \
 		--set plan.probe_seconds=600s --links probe >out 2>&1 3>&-) &
 	pid=$!

@@ -202,7 +202,7 @@ all_suspended() { # PID
 }
 
 @test "a suspended orchestrator is reported, and commands time out" {
-	detached run --patience 10m
+	detached run --ranks 1..2 # the workers of a fixed run would give up
 	kill -STOP "$orchestrator"
 	wait_for 60 all_suspended "$orchestrator"
 	run -0 ./dstrain ps
