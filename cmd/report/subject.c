@@ -213,9 +213,11 @@ struct json *subject_json(const struct subject *subject)
 	json_add(json, "evals", series_json(&subject->metrics.evals));
 	json_add_real(json, "total_sent", subject_sent(subject));
 	json_copy_member(json, subject->run.facts, "classes");
-	add_if(json, "evaluation", json_clone(subject->predictions));
+	if (subject->predictions)
+		json_add(json, "evaluation", json_clone(subject->predictions));
 	json_copy_member(json, subject_model(subject), "per_host");
-	add_if(json, "members", json_clone(subject->metrics.members));
+	if (subject->metrics.members)
+		json_add(json, "members", json_clone(subject->metrics.members));
 	add_if(json, "decisions", decision_log_json(&subject->metrics.decisions));
 	json_add_count(json, "steps_per_epoch", subject->metrics.steps_per_epoch);
 	if (json_has_text(subject_model(subject), "checkpoint", "best"))
