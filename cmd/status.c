@@ -101,6 +101,8 @@ static void print_run(const struct run *run)
 
 	table_add_pair(&table, "run", "%s", run->dir);
 	table_add_pair(&table, "state", "%s", run_state(run));
+	if (run->live && json_get_bool(run->facts, "resizing", false))
+		table_add_pair(&table, "resize", "pending");
 	add_text(&table, run->facts, "stale", "out of date");
 	add_seconds(&table, run->facts, "stale_s", "since last status");
 	if (run_remote_host(run))
@@ -182,6 +184,8 @@ static void print_lost(const struct json *lost)
 		const struct json *host = json_at(lost, i);
 		const char *error = json_get_text(host, "error");
 
+		if (error && json_has_text(host, "why", error))
+			error = NULL;
 		printf("%s'%s' has been excluded for %s: %s%s%s\n", i ? "" : "\n",
 		       json_get_text(host, "host"),
 		       units_show_seconds(json_get_real(host, "for_s", 0)).text,

@@ -145,11 +145,12 @@ static int stop(const struct flags *common)
 	const struct stop_flags *flags = FLAGS_AS(common, struct stop_flags);
 	SCOPED(run_release) struct run run = { 0 };
 	struct error err;
-	bool asked, killed;
+	bool asked, killed, was_connected;
 
 	if (recover_find(&run, flags->common.operands[0], &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	asked = run.live;
+	was_connected = !run_is(&run, "unattended");
 	error_set(&err, "its results have not been collected");
 	killed = asked && ask_to_stop(&run, flags, &err) < 0 && flags->now && kill_silent(&run);
 	if (killed && run_is(&run, "unattended"))
@@ -161,6 +162,10 @@ static int stop(const struct flags *common)
 							: report_end(&run, flags, asked);
 	log_error("cannot %s '%s': %s%s", run.live ? "stop" : "finish stopping", run.dir, err.text,
 		  run_is(&run, "silent") && !flags->now ? "; to kill it, add --now" : "");
+	if (run_is(&run, "unattended") && !run_file_exists(run.dir, RUNDIR_RESULT))
+		log_info("the stop %s delivered, so the run may still be training; "
+			 "repeat this command later",
+			 was_connected ? "may not have been" : "was not");
 	return run_is(&run, "unattended") ? EXIT_LOST : EXIT_FAILED;
 }
 

@@ -11,6 +11,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/table.h"
 #include "lib/hosts/hosts.h"
+#include "lib/rundir/metrics_scan.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
 
@@ -38,6 +39,17 @@ struct json *change_json(const struct change *change)
 	if (!change->of_command)
 		json_add_count(json, "repeated_steps", change->repeated);
 	return json;
+}
+
+void changes_read(struct json *changes, const char *run_dir)
+{
+	struct metrics_scan scan = metrics_scan_open(run_dir);
+	struct json *row;
+
+	while (metrics_scan_next(&scan, "members"))
+		if ((row = metrics_scan_row(&scan)))
+			json_add(changes, NULL, row);
+	metrics_scan_close(&scan);
 }
 
 void changes_log(size_t ranks, uint64_t step)
@@ -68,7 +80,7 @@ void changes_print(const struct json *facts)
 						  "repeated", "reason", NULL });
 	for (size_t i = 0; i < json_size(members); i++) {
 		const struct json *change = json_at(members, i);
-		const char *why = json_get_text(change, "why");
+		const char *why = json_get_text_or(change, "why", i ? "resume" : "start");
 		SCOPED_BUF struct buf hosts = { 0 };
 
 		show_hosts(&hosts, json_get(change, "hosts"));
@@ -76,12 +88,12 @@ void changes_print(const struct json *facts)
 		table_add(&table, "%llu", json_get_count(change, "ranks", 0));
 		table_add(&table, "%s", buf_text(&hosts));
 		output_add_real(&table, json_get_real(change, "pause_s", NAN), 1, " s");
-		if (json_get(facts, "command"))
+		if (json_get(facts, "command") || (i && !json_get(change, "repeated_steps")))
 			table_add(&table, "-");
 		else
 			table_add(&table, "%llu", json_get_count(change, "repeated_steps", 0));
 		/* Omits the details that may follow. */
-		table_add(&table, "%.*s", why ? (int)strcspn(why, ",;") : 5, why ? why : "start");
+		table_add(&table, "%.*s", (int)strcspn(why, ",;"), why);
 	}
 	printf("\n");
 	output_table(&table);

@@ -20,7 +20,9 @@ struct change {
 };
 
 struct json *change_json(const struct change *change); /* a row of metrics.jsonl; caller frees */
-void changes_log(size_t ranks, uint64_t step);	       /* announces a further attempt */
+/* Appends the changes that a run has recorded to an array. */
+void changes_read(struct json *changes, const char *run_dir);
+void changes_log(size_t ranks, uint64_t step); /* announces a further attempt */
 /* Prints the history in a run's status or result as a table, if the membership ever changed. */
 void changes_print(const struct json *facts);
 

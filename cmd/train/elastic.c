@@ -64,6 +64,7 @@ struct elastic {
 	double began;	 /* clock_now when training last began */
 	double stepped;	 /* time of the last step; 0: none yet */
 	double resized;	 /* time of a resize since the hosts were chosen; 0: none */
+	bool resizing;	 /* that resize may still change the hosts */
 };
 
 static bool is_replicated(const struct train *train)
@@ -111,6 +112,15 @@ static const char *find_obstacle(const struct train *train)
 	return train->hooks.obstacle ? train->hooks.obstacle(train->hooks.arg) : NULL;
 }
 
+/* True if the run has room for a host that is absent. */
+static bool awaits_host(const struct members *members, size_t ranks)
+{
+	for (size_t i = 0; i < members->count; i++)
+		if (members->entries[i].lost)
+			return members_most(members) > ranks;
+	return false;
+}
+
 static enum supervise_pause elastic_pauses(void *arg, bool defers)
 {
 	struct elastic *elastic = arg;
@@ -134,6 +144,8 @@ static enum supervise_pause elastic_pauses(void *arg, bool defers)
 	members_announce(&elastic->pool.members);
 	change.staying = members_staying(training, &next);
 	free(next.entries);
+	elastic->resizing &= change.removed || change.next_ranks != change.ranks ||
+			     awaits_host(&elastic->pool.members, change.ranks);
 	pause = driver_pause(&change);
 	if (pause == SUPERVISE_CONTINUE)
 		return pause;
@@ -210,6 +222,7 @@ int elastic_change(struct elastic *elastic, const char *range, struct hosts *hos
 		}
 		elastic_record(elastic);
 		elastic->resized = clock_now();
+		elastic->resizing = true;
 		return 0;
 	}
 	return -1;
@@ -260,6 +273,8 @@ static void record_change(struct elastic *elastic, const struct change *change)
 {
 	struct json *line = change_json(change);
 
+	if (elastic->train->is_adopted && !json_size(elastic->changes))
+		changes_read(elastic->changes, elastic->train->rundir.path);
 	metrics_write(elastic->train->metrics, line);
 	json_add(elastic->changes, NULL, line);
 }
@@ -296,6 +311,8 @@ void elastic_add_status(void *arg, struct json *to)
 	for (size_t i = count > CHANGES_SHOWN ? count - CHANGES_SHOWN : 0; i < count; i++)
 		json_add(members, NULL, json_clone(json_at(elastic->changes, i)));
 	members_add_lost(&elastic->pool.members, to);
+	if (elastic->resizing)
+		json_add_bool(to, "resizing", true);
 }
 
 /* Longest wait of workers that have lost contact with this process. */
@@ -328,6 +345,7 @@ void elastic_launch(struct elastic *elastic, struct launch *launch)
 static void elastic_choose(struct elastic *elastic)
 {
 	elastic->resized = 0;
+	elastic->resizing = false;
 	elastic->remaining.count = 0;
 	elastic->offered = hosts_slots(&elastic->next);
 	ARRAY_APPEND(elastic->retired, elastic->retired_count, elastic->train->hosts.entries);

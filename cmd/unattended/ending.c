@@ -234,7 +234,8 @@ void ending_collect(struct ending *ending)
 				       : is_lost	  ? VISIT_PARTIAL_COPY
 							  : VISIT_COPY);
 	ending->is_ours = owner == VISIT_OURS || (owner == VISIT_DOUBTFUL && ending->was_live);
-	if (owner == VISIT_DOUBTFUL && !ending->is_ours && !summary_is_done(result))
+	ending->has_moved = owner == VISIT_DOUBTFUL && !ending->is_ours && !summary_is_done(result);
+	if (ending->has_moved)
 		log_warn("the copy on '%s' is gone, so the run has probably been continued from "
 			 "there; resuming this directory would start a second, separate run",
 			 json_get_text(ending->record, "copy"));
@@ -295,8 +296,10 @@ int ending_report(struct ending *ending)
 		output_json(result);
 	else if (prints && summary_is_done(result) && !flags->common.quiet)
 		summary_print(result, follow->mode != FOLLOW_STARTED || follow->has_skipped);
-	if (prints)
+	if (prints && !ending->has_moved) /* it advises a resume */
 		summary_log(result);
+	else if (prints && json_get_text(result, "error"))
+		log_error("%s", json_get_text(result, "error"));
 	control_server_close(TAKE(follow->server), result);
 	rundir_release(&follow->rundir);
 	if (command)

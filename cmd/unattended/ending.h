@@ -49,6 +49,7 @@ struct ending {
 	struct json *result;  /* owned; NULL unless the coordinator has sent it */
 
 	bool is_repeated; /* the hosts have ended the run, but this machine may continue it */
+	bool has_moved;	  /* it has probably been continued from its copy */
 	bool is_ours;	  /* this machine has removed it from the hosts, so no other continues it */
 };
 

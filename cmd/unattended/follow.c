@@ -19,6 +19,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/base/units.h"
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/rundir/collect.h"
 #include "lib/rundir/control_client.h"
@@ -65,6 +66,7 @@ struct follower {
 	struct json *status;  /* the coordinator's latest; NULL: none yet */
 	struct json *result;  /* in case it cannot write that to its disk */
 	double event_time;    /* of the last event, which each connection repeats */
+	double regained;      /* time of the first message after a silence */
 	double asked;	      /* time of the last request for it */
 	double status_time;   /* Unix time, which includes a sleep of this machine */
 	double reached;	      /* time of the last round from the coordinator, or of the start */
@@ -130,6 +132,7 @@ static void report_status(void *arg, struct json *out)
 		if (!json_get(out, key))
 			json_copy_member(out, follower->status, key);
 	json_copy_member(out, follower->record, "coordinator");
+	json_copy_member(out, json_get(follower->record, "result"), "started");
 	if (follower->was_live)
 		json_add_real(out, "collected_s", clock_now() - follower->reached);
 	if (problem[0] && follower->reported.kind == ERROR_WRITE)
@@ -204,11 +207,26 @@ static void check_second(struct follower *follower)
 	}
 }
 
+/* Adds its age to an event that was missed. Otherwise, an age only means that the clocks differ. */
+static void date_missed(const struct follower *follower, struct json *event)
+{
+	double age_s = clock_wall() - json_get_real(event, "time", 0);
+	SCOPED_FREE char *text = NULL;
+
+	if (age_s < STALE_S || clock_now() > follower->regained + STALE_S)
+		return;
+	text = xasprintf("%s (this happened %s ago)", json_get_text_or(event, "message", ""),
+			 units_show_seconds(round(age_s)).text);
+	json_add_text(event, "message", text);
+}
+
 static void take_message(struct follower *follower, struct json *message)
 {
 	struct control_server *server = follower->follow->server;
 	const char *alert = follower->alerts.command;
 
+	if (!follower->status || is_silent(follower))
+		follower->regained = clock_now();
 	if (json_has_text(message, "kind", "status")) {
 		recruiter_update(&follower->recruiter, message);
 		json_free(follower->status);
@@ -229,6 +247,7 @@ static void take_message(struct follower *follower, struct json *message)
 			return;
 		follower->event_time = json_get_real(message, "time", 0);
 		json_add_text(message, "run_dir", follower->follow->rundir.path);
+		date_missed(follower, message);
 		if (alert)
 			alert_run(alert, message);
 	}
@@ -589,7 +608,8 @@ static int follow_open(struct follower *follower, struct error *err)
 	alerts->command = ending_command(flags->alert, follower->record, "alert");
 	alerts->after_s = flags->alert_s > 0 ? flags->alert_s
 					     : json_get_real(follower->record, "alert_after_s", 0);
-	alerts->name = json_get_text(follower->record, "name");
+	alerts->name = json_get_text_or(json_get(follower->record, "result"), "name",
+					json_get_text(follower->record, "name"));
 	alerts->run_dir = dir;
 	if (!follow->server && (follow->server = control_server_open(dir, log, err)))
 		notify_watch(alerts, follower->on_end);

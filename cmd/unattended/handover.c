@@ -139,6 +139,7 @@ static struct json *record_new(const struct handover *handover, const char *id)
 	json_add_bool(record, "has_outputs", train->files.workdir.has_outputs);
 	json_add_text(record, "archive", provision_archive(&train->files));
 	extra = json_add_object(record, "result");
+	json_add_text(extra, "name", params->name);
 	json_add_real(extra, "started", train->started);
 	if (train_is_amended(train))
 		json_add_bool(extra, "amended", true);

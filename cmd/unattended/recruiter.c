@@ -56,8 +56,8 @@ static int load_run(struct recruiter *recruiter, struct error *err)
 	return 0;
 }
 
-/* A keeper that was only cut off returns by itself. */
-static bool lacks_keeper(struct recruiter *recruiter, const struct host *host)
+/* A keeper that was only cut off returns by itself. Returns 1, 0, or -1 if the login fails. */
+static int lacks_keeper(struct recruiter *recruiter, const struct host *host, struct error *err)
 {
 	SCOPED_FREE char *script =
 		xasprintf("for f in $(grep -lsxzF DSTRAIN_RUN=%s /proc/[0-9]*/environ); do grep "
@@ -69,9 +69,11 @@ static bool lacks_keeper(struct recruiter *recruiter, const struct host *host)
 	SCOPED(host_session_release) struct host_session session = { 0 };
 	SCOPED_BUF struct buf output = { 0 };
 
-	return !host->local &&
-	       ssh_connect_anew(&session.ssh, host, &recruiter->stop, IGNORE_ERROR) == 0 &&
-	       ssh_run(session.ssh, &command, &output, IGNORE_ERROR) == 0;
+	if (host->local)
+		return 0;
+	if (ssh_connect_anew(&session.ssh, host, &recruiter->stop, err) < 0)
+		return -1;
+	return ssh_run(session.ssh, &command, &output, IGNORE_ERROR) == 0;
 }
 
 static int recruit(struct recruiter *recruiter, const char *name, struct error *err)
@@ -79,11 +81,12 @@ static int recruit(struct recruiter *recruiter, const char *name, struct error *
 	SCOPED(hosts_release) struct hosts hosts = visit_hosts(recruiter->rundir->path);
 	SCOPED_JSON struct json *request = control_client_request("invitation"), *invitation = NULL;
 	size_t i = 0;
+	int lacks = 0;
 
 	while (i < hosts.count && strcmp(hosts.entries[i].name, name) != 0)
 		i++;
-	if (i == hosts.count || !lacks_keeper(recruiter, &hosts.entries[i]))
-		return 0;
+	if (i == hosts.count || (lacks = lacks_keeper(recruiter, &hosts.entries[i], err)) <= 0)
+		return lacks;
 	if (!recruiter->train && load_run(recruiter, err) < 0) {
 		recruiter->stop = 1;
 		log_warn("hosts cannot join until the run is stopped and resumed: %s", err->text);
@@ -101,25 +104,53 @@ static void *recruiter_main(void *arg)
 {
 	for (struct recruiter *recruiter = arg; !recruiter->stop;) {
 		SCOPED_JSON struct json *lost = atomic_exchange(&recruiter->lost, NULL);
+		struct json *errors = json_object_new();
 		struct error err;
 
-		for (size_t i = 0; i < json_size(lost); i++)
+		for (size_t i = 0; i < json_size(lost); i++) {
+			const char *name = json_get_text_or(json_at(lost, i), "host", "");
+
 			if (json_has_text(json_at(lost, i), "error", KEEPERS_ABSENT) &&
-			    recruit(recruiter, json_get_text_or(json_at(lost, i), "host", ""),
-				    &err) < 0 &&
-			    !recruiter->stop)
+			    recruit(recruiter, name, &err) < 0 && !recruiter->stop) {
 				log_warn_lines(err.text, LOG_ONCE);
+				json_add_text(errors, name, err.text);
+			}
+		}
+		json_free(atomic_exchange(&recruiter->news, errors));
 		for (double due = clock_now() + AGAIN_S; clock_now() < due && !recruiter->stop;)
 			clock_sleep(LOOK_S);
 	}
 	return NULL;
 }
 
-void recruiter_update(struct recruiter *recruiter, const struct json *status)
+/* The coordinator knows only that a host is not connected. */
+static void explain_lost(struct recruiter *recruiter, struct json *status)
+{
+	const struct json *lost = json_get(status, "lost");
+	struct json *explained = json_array_new();
+
+	if (recruiter->news) {
+		json_free(recruiter->errors);
+		recruiter->errors = atomic_exchange(&recruiter->news, NULL);
+	}
+	for (size_t i = 0; i < json_size(lost); i++) {
+		struct json *host = json_clone(json_at(lost, i));
+		const char *error =
+			json_get_text(recruiter->errors, json_get_text_or(host, "host", ""));
+
+		if (error && json_has_text(host, "error", KEEPERS_ABSENT))
+			json_add_text(host, "error", error);
+		json_add(explained, NULL, host);
+	}
+	json_add(status, "lost", explained);
+}
+
+void recruiter_update(struct recruiter *recruiter, struct json *status)
 {
 	if (json_size(json_get(status, "lost")) == 0)
 		return;
 	json_free(atomic_exchange(&recruiter->lost, json_clone(json_get(status, "lost"))));
+	explain_lost(recruiter, status);
 	if (!recruiter->runs)
 		recruiter->runs = thread_start(&recruiter->thread, recruiter_main, recruiter,
 					       IGNORE_ERROR) == 0;
@@ -164,6 +195,8 @@ void recruiter_release(struct recruiter *recruiter)
 	if (recruiter->runs)
 		pthread_join(recruiter->thread, NULL);
 	json_free(recruiter->lost);
+	json_free(recruiter->news);
+	json_free(recruiter->errors);
 	recruiter->loaded.rundir = (struct rundir){ 0 }; /* it is borrowed */
 	train_release(&recruiter->loaded);
 	job_load_release(&recruiter->load);

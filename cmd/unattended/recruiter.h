@@ -17,12 +17,15 @@ struct recruiter {
 	struct job_load load;
 	struct train loaded;
 	struct json *_Atomic lost; /* the hosts of the latest status, for the thread */
+	struct json *_Atomic news; /* the next `errors`, from the thread */
+	struct json *errors;	   /* why hosts could not be recruited, by name */
 	pthread_t thread;
 	bool runs;
 	volatile int stop;
 };
 
-void recruiter_update(struct recruiter *recruiter, const struct json *status); /* does not block */
+/* Notes the absent hosts of a status, and adds this machine's errors to them. Does not block. */
+void recruiter_update(struct recruiter *recruiter, struct json *status);
 /* Passes a resize on to the coordinator, and records it; a control_resizer. */
 int recruiter_resize(void *recruiter, const struct json *question, struct error *err);
 void recruiter_release(struct recruiter *recruiter);

@@ -132,6 +132,10 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	kill -TERM "$pid" # as at a shutdown
 	wait "$pid" || true
 	until_true has_stored h2 $(($(stored_step h1) + 40))
+	lab run -- ip link set eth0 down
+	run -3 user stop run --now
+	assert_output --partial 'the stop was not delivered'
+	lab run -- ip link set eth0 up
 	run user resume run --set train.steps=5
 	assert_failure 2
 	assert_output --partial 'still training'
@@ -249,6 +253,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	until_true all_ended
 	run -3 user resume --from h1 run --run-dir second
 	assert_output --partial 'would start a second, separate run'
+	refute_output --partial 'continue with'
 }
 
 @test "clean spares an active run, and ends it with --force" {

@@ -47,6 +47,10 @@ has_logged() { # PATTERN
 	grep -q "$1" "$(home_of h1)"/.cache/dstrain/runs/*.0/logs/*.log
 }
 
+status_has() { # PATTERN
+	user status run | grep -E "$1"
+}
+
 has_ended() {
 	test -e "$(echo "$(home_of h1)"/.cache/dstrain/runs/*.0)/result.json"
 }
@@ -227,7 +231,13 @@ has_read() { # RANK COUNT
 	run -1 user resize run --ranks 3..4
 	assert_output --partial 'the hosts have only 2'
 	run -1 user resize run --hosts h1,local
+	assert_equal "$(user status run --json | json 'it["started"]')" "$(json 'it["result"]["started"]' <run/unattended.json)"
+	lab link h3 down
 	user resize run --hosts h1,h2,h3
+	until_true status_has 'last retry: h3: '
+	status_has '^resize +pending'
+	grep -q 'warning: h3: ' run/logs/orchestrator.log
+	lab link h3 up
 	until_true has_members 'h1 h2 h3'
 	rm rows.csv
 	user resize run --hosts h2,h3 --ranks 2
@@ -243,6 +253,7 @@ has_read() { # RANK COUNT
 	begin run 30 --unattended --ranks 1..3 --set checkpoint.every=10 --set fault.compute=50ms
 	lab link h1 down
 	wait_for 180 has_members 'h2 h3' h2
+	until_true status_has ' - +resume$'
 	has_logged 'the coordinator is cut off.*waiting'
 	lab link h1 up
 	until_true has_members 'h1 h2 h3' h2
