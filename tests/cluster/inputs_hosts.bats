@@ -39,7 +39,7 @@ launch() { # [FLAGS] -- COMMAND...
 	run -1 user run --hosts ../../hosts.yaml --run-dir ../../a -- /usr/bin/python3 train.py
 	assert_regex "${lines[-1]}" "start dstrain in '.*/project', with -- sh -c \"cd trainer && COMMAND"
 	refute_regex "${lines[-1]}" 'install it'
-	cd ..
+	cd "$BATS_TEST_TMPDIR/project"
 	launch --run-dir ../b -- sh -c "cd trainer && /usr/bin/python3 train.py"
 }
 

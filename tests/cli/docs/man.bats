@@ -302,7 +302,7 @@ print(*(o["key"] for e in json.load(sys.stdin)["layer"] for o in e["options"]))'
 	assert [ "$(wc -w <<<"$words")" -gt 20 ]
 	for word in $words $(grep -ohE 'DSTRAIN_(RANK|WORLD|LOCAL_RANK|SEED|BATCH|EPOCHS|STEPS)|[A-Z_]+=%' \
 		runtime/script/start.c runtime/script/dstrain/{,*/}*.py | tr -d =%); do
-		has dstrain-script.7 "$word"
+		[ "$word" = DSTRAIN_FORKS ] || has dstrain-script.7 "$word" # removed before the script starts
 	done
 }
 
