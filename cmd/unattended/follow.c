@@ -83,6 +83,7 @@ struct follower {
 	struct json *stop; /* request for the coordinator; NULL: none */
 	bool is_stop_sent; /* on the current connection */
 	double stop_time;  /* of the request */
+	double connected;  /* time of the latest login */
 	int signal;	   /* the first one; 0: none */
 	bool leaves;	   /* without collecting the run */
 	struct error gone; /* why the run directory is no longer this run's; empty: it is */
@@ -326,7 +327,7 @@ static void kill_silent(struct follower *follower)
 		xasprintf("DSTRAIN_RUN=%s", json_get_text(follower->record, "mark"));
 
 	if (!json_get_bool(follower->stop, "now", false) || !is_silent(follower) ||
-	    clock_now() < follower->stop_time + STALE_S)
+	    clock_now() < fmax(follower->stop_time, follower->connected) + STALE_S)
 		return;
 	log_warn("killing the coordinator, which is not responding");
 	host_kill(follower->visit.session.ssh, mark, "", SILENT_S, IGNORE_ERROR);
@@ -443,6 +444,7 @@ static enum finding visit_host(struct follower *follower, const char *role)
 	heartbeat_away(follower->heartbeat);
 	found = connect_host(follower, name);
 	heartbeat_back(follower->heartbeat);
+	follower->connected = clock_now();
 	follower->is_connected = found == FOUND_LIVE && !follower->from_copy;
 	for (double began = clock_now(); found == FOUND_LIVE; began = clock_now()) {
 		found = follower->is_connected && attach_coordinator(follower) < 0

@@ -95,7 +95,8 @@ static int make_id(char id[DIGEST_HEX], const struct rundir *rundir, struct erro
 
 	if (upload_key(random, err) < 0)
 		return -1;
-	if (json_has_text(before, "directory", directory))
+	if (json_has_text(before, "directory", directory) ||
+	    json_has_text(before, "recovered", directory))
 		sscanf(json_get_text_or(before, "id", ""), "%10[0-9a-f]%3x", run, &count);
 	snprintf(id, DIGEST_HEX, "%.10s%03x%.3s", count ? run : random, (count + 1) & 0xfff,
 		 random + STORE_RUN_DIGITS);

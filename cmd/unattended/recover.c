@@ -73,7 +73,8 @@ static int adopt_record(const struct rundir *rundir, const struct train_flags *f
 
 	if (!record)
 		return -1;
-	rename_host(record, role, flags->from);
+	rename_host(record, role, visit->own.count ? flags->from : visit->session.host->name);
+	json_add_text(record, "recovered", directory);
 	notify_record(record, "notify", flags->notify);
 	notify_record(record, "alert", flags->alert);
 	json_add_real(record, "alert_after_s", flags->alert_s);

@@ -229,6 +229,7 @@ int owner_watch_serve(void)
 		service_send_text(STDOUT_FILENO, "why", buf_text(&watch.why));
 		has_reported = true;
 	}
+	child_release(&watch.gpu.shell);
 	buf_release(&watch.why);
 	return 0;
 }

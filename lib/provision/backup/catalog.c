@@ -184,6 +184,7 @@ bool catalog_is_collected(const char *run_dir)
 			is_home &= (files.entries[i].flags & (BACKUP_SPARE | BACKUP_NEAR)) ||
 				   catalog_is_home(&catalog, &files.entries[i]);
 		catalog_clear(&catalog);
+		free(catalog.entries);
 	}
 	return is_home;
 }
