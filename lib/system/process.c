@@ -81,12 +81,12 @@ static char **environment_with(char *const added[])
 		size_t name = strcspn(environ[i], "=") + 1;
 		bool replaced = false;
 
-		for (size_t j = 0; j < extra && !replaced; j++)
+		for (size_t j = 0; added && j < extra && !replaced; j++)
 			replaced = strncmp(environ[i], added[j], name) == 0;
 		if (!replaced)
 			all[kept++] = environ[i];
 	}
-	for (size_t j = 0; j < extra; j++)
+	for (size_t j = 0; added && j < extra; j++)
 		all[kept++] = added[j];
 	return all;
 }
