@@ -410,8 +410,9 @@ continues_or_ended() { # STEPS
 }
 
 @test "a stalled upload ends the run, and leaves nothing on the host" {
+	user run "$recipe" --hosts hosts.yaml --run-dir first --quiet # so that only h2 needs the program
 	lab exec h2 rm -rf /root/.cache
-	lab rate h2 8mbit
+	lab rate h2 2mbit
 	user run "$recipe" --hosts hosts.yaml --run-dir run >said 2>&1 3>&- &
 	orchestrator=$!
 	until_true grep -q "h2: .* sent" said
