@@ -156,6 +156,7 @@ static void drive_report(struct drive *drive)
 		train->hooks.ended(train->hooks.arg, attempt);
 	report.end = attempt->end;
 	report.again = why;
+	report.paused = elastic_is_pausing(train->elastic);
 	driver_report(&drive->driver, &report);
 	if (why)
 		buf_release(&attempt->launched.supervise.report);

@@ -116,7 +116,8 @@ static bool is_hopeless(const struct driver *driver, const struct driver_attempt
 	       attempt->now >= driver->progressed + driver->patience_s;
 }
 
-/* As with torchrun, failures count against a limit, and planned changes of hosts do not. */
+/* As with torchrun, failures count against a limit, and planned changes of hosts do not, even if
+ * workers are killed for leaving too slowly. */
 static void report_command(struct driver *driver, const struct driver_attempt *attempt)
 {
 	enum supervise_end end = attempt->end;
@@ -125,7 +126,8 @@ static void report_command(struct driver *driver, const struct driver_attempt *a
 	driver->failures = attempt->began ? 0 : driver->failures + 1;
 	if (attempt->began) {
 		driver->progressed = attempt->now;
-		driver->crashes += end == SUPERVISE_FAILED || end == SUPERVISE_LOST;
+		driver->crashes +=
+			!attempt->paused && (end == SUPERVISE_FAILED || end == SUPERVISE_LOST);
 	}
 	if (end == SUPERVISE_DONE || attempt->stop || driver->crashes > driver->max_restarts ||
 	    (end == SUPERVISE_FAILED && !attempt->began) || is_hopeless(driver, attempt))

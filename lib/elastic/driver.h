@@ -67,6 +67,7 @@ struct driver_attempt {
 	bool began;	/* training started */
 	bool alone;	/* a script ran its own training loop, without checkpoints */
 	bool again;	/* it ended in order to continue on other hosts, or with a safer strategy */
+	bool paused;	/* it had been asked to end for a change of hosts */
 	uint64_t step;	/* last completed step; valid if `began` */
 	uint64_t steps; /* total for the run; 0: unknown */
 	uint64_t saved;

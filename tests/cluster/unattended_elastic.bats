@@ -29,7 +29,7 @@ teardown() {
 	for host in h1 h2 h3; do
 		lab link "$host" up
 		reboot_host "$host"
-		rm -rf "$(home_of "$host")"/{.dstrain-busy,go,.cache/dstrain/runs,.cache/dstrain/work}
+		rm -rf "$(home_of "$host")"/{.dstrain-busy,go,slow,.cache/dstrain/runs,.cache/dstrain/work}
 	done
 }
 
@@ -168,11 +168,11 @@ train_script() { # FLAG...
 	assert_equal "$(grep -c '^first [1-9]' run/logs/rank-0.log)" 1
 }
 
-# Starts a script that shows its input and the length of its secret.
+# Starts a script that shows its input and the length of its secret. It ignores SIGTERM where ~/slow exists.
 begin_reader() {
 	mkdir project
 	echo first >input
-	echo 'echo "read $(cat "$1") ${#TOKEN} of $WORLD_SIZE"; sleep 999' >project/read.sh
+	echo '[ ! -e ~/slow ] || trap "" TERM; echo "read $(cat "$1") ${#TOKEN} of $WORLD_SIZE"; sleep 999' >project/read.sh
 	(cd project && TOKEN=secret-value user run --hosts ../hosts.yaml --run-dir ../run --unattended --detach --ranks 1..3 \
 		--env TOKEN --set "inputs=$BATS_TEST_TMPDIR/input" "$@" -- sh read.sh "$BATS_TEST_TMPDIR/input")
 }
@@ -210,13 +210,17 @@ has_read() { # RANK COUNT
 	user stop run
 }
 
-@test "owners take turns without using up a script's restarts" {
+@test "owners take turns without using up a script's restarts, even if it is too slow to leave" {
 	echo 'hosts: {h1: {}, h2: {owner: {}}, h3: {owner: {}}}' >hosts.yaml
-	touch "$(home_of h3)/.dstrain-busy"
+	keep_priority h2 h3
+	touch "$(home_of h2)/slow" "$(home_of h3)/.dstrain-busy"
 	begin_reader --set model.max_restarts=0
+	until_true has_read 1 1
 	end_follower
 	until_true has_members 'h1 h2'
-	mv "$(home_of h3)/.dstrain-busy" "$(home_of h2)"
+	touch "$(home_of h2)/.dstrain-busy"
+	until_true has_logged "'h2' is reserved.*stopping"
+	rm "$(home_of h3)/.dstrain-busy"
 	until_true has_members 'h1 h3'
 	user stop run
 	assert_idle

@@ -90,6 +90,22 @@ sshd_of() { # HOST
 	tr -d ' ' <"/proc/$holder/task/$holder/children"
 }
 
+# Undoes the idle priority on hosts with `owner:` until the test ends. All hosts share this machine's
+# CPUs, so other tests would starve their workers.
+keep_priority() { # HOST...
+	local host
+
+	for host; do
+		setpriv --pdeathsig TERM lab exec "$host" sh -c 'while sleep 0.5; do
+			for group in $(grep -l "nice 19" /proc/[0-9]*/autogroup); do echo 0 >"$group"; done
+			for thread in $(cat /proc/[0-9]*/task/*/stat | awk "\$19 == 19 || \$41 == 5 { print \$1 }"); do
+				chrt --other -p 0 "$thread"
+				renice 0 "$thread"
+			done
+		done' >/dev/null 2>&1 3>&- &
+	done
+}
+
 no_worker_on() {
 	[ -z "$(workers_on "$1")" ]
 }

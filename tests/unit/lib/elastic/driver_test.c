@@ -87,6 +87,8 @@ static void a_command_restarts_until_it_has_failed_too_often(void **state)
 		{ .end = SUPERVISE_ABORTED, .began = true }, /* the same, and it did not exit */
 		{ .end = SUPERVISE_LOST },		     /* a host could not be reached */
 		{ .end = SUPERVISE_LOST, .began = true },
+		{ .end = SUPERVISE_LOST, .began = true, .paused = true },
+		{ .end = SUPERVISE_FAILED, .began = true, .paused = true },
 		{ .end = SUPERVISE_FAILED, .began = true },
 	};
 	const struct driver_facts facts = { .now = 1, .ranks = 2 };
