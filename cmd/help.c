@@ -54,8 +54,7 @@ void help_overview(void)
 	printf("\n");
 	output_paragraph(
 		"To start: `dstrain init my.csv`, `dstrain run my.yaml [-H HOSTS] [--auto]`.");
-	output_paragraph(
-		"For a torchrun script: `dstrain run -H HOSTS --auto -- python train.py`.");
+	output_paragraph("For a PyTorch script: `dstrain run -H HOSTS --auto -- python train.py`.");
 	output_paragraph("See `dstrain COMMAND --help`, `man dstrain` and `man dstrain-recipe`.");
 }
 

@@ -378,7 +378,7 @@ const struct command list_command = {
 	.operand_kind = OPERAND_CATEGORY,
 	.flags = list_flag_table,
 	.flags_size = sizeof(struct list_flags),
-	.summary = "List the strategies, compressors, models and other options",
+	.summary = "List the strategies, compression schemes, models and more",
 	.details = "Prints one line per entry, with the recommended ones first. With a NAME or "
 		   "--options, shows the options with their ranges and defaults. Redirected output "
 		   "of a CATEGORY always includes them.",

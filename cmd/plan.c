@@ -528,8 +528,8 @@ const struct command plan_command = {
 		   "connect to hosts, so it also works for "
 		   "networks you do not have. --hosts selects hosts and sets their slots.\n"
 		   "The compute time per step comes from --compute, the links file, or a short "
-		   "measurement on this machine. If the recipe has a compressor, its ratio and "
-		   "speed are measured too, and each plan is listed with and without it.\n"
+		   "measurement on this machine. If the recipe has a compression scheme, its ratio "
+		   "and speed are measured too, and each plan is listed with and without it.\n"
 		   "With --auto, also compares compression, overlap, longer periods and fewer "
 		   "hosts, by their time to reach the same loss.",
 	.examples = plan_examples,

@@ -68,7 +68,7 @@ static int ps(const struct flags *flags)
 
 static const struct help_item ps_examples[] = {
 	{ "ps", "List runs" },
-	{ "ps --json", "List runs for a script" },
+	{ "ps --json", "List runs as JSON" },
 	{ 0 },
 };
 

@@ -34,7 +34,7 @@ static const struct subcommand {
 	const char *usage;
 	const char *event, *said; /* if it changes jobs */
 } subcommands[] = {
-	{ "add", 1, SIZE_MAX, .usage = "needs a recipe, or a command after `--`" },
+	{ "add", 1, SIZE_MAX, .usage = "needs a recipe, or a command line after `--`" },
 	{ "rm", 1, SIZE_MAX, "needs a job ID", "remove",
 	  "was removed from the queue; its run directory is kept" },
 	{ "pause", 1, SIZE_MAX, "needs a job ID", "pause",
@@ -79,11 +79,11 @@ static int check_change(const struct subcommand *change, const struct job_queue 
 				 job->id, job->name, job->id);
 	if (job->state == QUEUE_RUNNING && strcmp(change->word, "pause") == 0 &&
 	    queue_job_command(job))
-		return error_set(
-			err,
-			"cannot pause job %u (%s): it runs a command, not a recipe, so it has no "
-			"checkpoint to resume from; to stop it: dstrain queue rm %u",
-			job->id, job->name, job->id);
+		return error_set(err,
+				 "cannot pause job %u (%s): it runs a shell command, not a recipe, "
+				 "so it has no checkpoint to resume from; to stop it: dstrain "
+				 "queue rm %u",
+				 job->id, job->name, job->id);
 	return 0;
 }
 
@@ -241,8 +241,9 @@ static int check_words(const struct queue_flags *flags, struct error *err)
 	if (count < subcommands[i].least || count > subcommands[i].most)
 		return error_set(err, "'dstrain queue %s' %s", word, subcommands[i].usage);
 	if (adds && flags->train.common.plain_count > 2)
-		return error_set(err, "only one recipe can be added at a time; to add a command, "
-				      "put it after `--`, as in `dstrain queue add -- ./eval.sh`");
+		return error_set(err,
+				 "only one recipe can be added at a time; to add a shell command, "
+				 "put it after `--`, as in `dstrain queue add -- ./eval.sh`");
 	return 0;
 }
 
@@ -312,7 +313,7 @@ static const struct flag queue_flag_table[] = {
 	{ FLAG_ALERT(TO(train.alert)) },
 	{ FLAG_ALERT_AFTER(TO(train.alert_s)) },
 	{ { "train", OPT_BOOL, TO(trains), "no",
-	    "run the command after -- as `dstrain run` does; implied by a recipe, --set or "
+	    "run the script after -- as `dstrain run` does; implied by a recipe, --set or "
 	    "--env" } },
 	{ { "after", OPT_TEXT, TO(after), "",
 	    "start after these jobs succeed, such as 3 or 3,5-7; can be repeated" },
@@ -335,7 +336,7 @@ static const struct help_item queue_examples[] = {
 	{ "queue", "List the jobs" },
 	{ "queue add recipe.yaml -H hosts.yaml --ranks 1..8", "Add an elastic training job" },
 	{ "queue add --train -H hosts.yaml -- python train.py", "Add a PyTorch script" },
-	{ "queue add --after 1 -- ./eval.sh", "Run a command after job 1 succeeds" },
+	{ "queue add --after 1 -- ./eval.sh", "Run a shell command after job 1 succeeds" },
 	{ "queue pause 3", "Pause a job, then continue it" },
 	{ "queue resume 3", NULL },
 	{ "queue top 4", "Run job 4 next" },
@@ -348,9 +349,9 @@ static const struct help_item queue_examples[] = {
 };
 
 static const struct help_item queue_subcommands[] = {
-	{ "add RECIPE", "validate a training job, queue it and print its ID" },
-	{ "add --train -- COMMAND...", "queue a PyTorch script that runs in every slot" },
-	{ "add -- COMMAND...", "queue any command, to run once on this machine" },
+	{ "add RECIPE", "validate and queue a training job; print its ID" },
+	{ "add --train -- COMMAND_LINE", "queue a PyTorch script that runs in every slot" },
+	{ "add -- COMMAND_LINE", "queue a shell command to run once on this machine" },
 	{ "rm JOBS", "stop and remove jobs; run directories are kept" },
 	{ "pause JOBS", "save a checkpoint and release the jobs' slots" },
 	{ "resume JOBS", "queue paused or failed jobs again" },

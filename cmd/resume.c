@@ -567,7 +567,7 @@ static bool report_collected(const char *dir, const struct flags *common)
 	json_add_text(result, "run_dir", dir);
 	if (common->json)
 		output_json(result);
-	log_info("already complete; to run the command again: dstrain resume %s --allow-changes",
+	log_info("already complete; to run the program again: dstrain resume %s --allow-changes",
 		 shell_path(dir).text);
 	return true;
 }
@@ -648,14 +648,13 @@ const struct command resume_command = {
 	.flags_size = sizeof(struct train_flags),
 	.summary = "Continue a run from its latest valid checkpoint",
 	.details =
-		"RUN is a run directory or a run name from `dstrain ps`. The run keeps its "
-		"hosts and recipe unless flags override them. With the same number of ranks, "
-		"the losses of most synchronous strategies are identical to those of an "
-		"uninterrupted run. A command, with or without --launch, starts again with its "
-		"outputs restored. Options after -- are added to the command, and a whole command "
-		"replaces it.\n"
-		"Changed input files are an error unless you pass --allow-changes or select "
-		"them with --set.",
+		"RUN is a run directory or a run name from `dstrain ps`. The run keeps its hosts "
+		"and recipe unless flags override them. With the same number of ranks, the losses "
+		"of most synchronous strategies are identical to those of an uninterrupted run. A "
+		"script or a launched program starts again with its outputs restored. Options "
+		"after -- are added to its command line, and a whole command line replaces it.\n"
+		"Changed input files are an error unless you pass --allow-changes or select them "
+		"with --set.",
 	.examples = resume_examples,
 	.manual = "dstrain-run",
 	.run = resume,

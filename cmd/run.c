@@ -116,7 +116,7 @@ static const struct flag run_flag_table[] = {
 	{ FLAG_PATIENCE(TO(patience_s)) },
 	{ FLAG_ORPHANS(TO(orphans_s)) },
 	{ { "launch", OPT_BOOL, TO(job.launch), "no",
-	    "only start the command after --, as torchrun does; dstrain does not synchronise it" },
+	    "only start the program after --, as torchrun does; dstrain does not synchronise it" },
 	  .takes_command = true },
 	{ FLAG_SET(TO(job.set)) },
 	{ FLAG_SYNC(TO(job.set)) },
@@ -147,7 +147,7 @@ static const struct help_item run_examples[] = {
 	{ "run recipe.yaml -H node1:4,node2:4", "Train on two SSH hosts with four workers each" },
 	{ "run recipe.yaml -H hosts.yaml --ranks 2..8", "Keep training when hosts fail" },
 	{ "run -H hosts.yaml --auto -- python train.py",
-	  "Run a torchrun script with automatic settings" },
+	  "Run a PyTorch script with automatic settings" },
 	{ "run --launch -H local:4 -- python train.py",
 	  "Launch any program, without dstrain's strategies" },
 	{ 0 },
@@ -158,7 +158,7 @@ const struct command run_command = {
 	.operands = "RECIPE",
 	.least = 1,
 	.most = 1,
-	.command_usage = "[RECIPE] [FLAGS] -- COMMAND...",
+	.command_usage = "[RECIPE] [FLAGS] -- COMMAND_LINE",
 	.command_suffices = true,
 	.operand_kind = OPERAND_FILE,
 	.flags = run_flag_table,
@@ -167,11 +167,11 @@ const struct command run_command = {
 	.details = "Copies dstrain and the data to the hosts, measures the network if needed, and "
 		   "starts one worker per slot. The model, metrics and logs are written to the run "
 		   "directory.\n"
-		   "COMMAND starts one rank of a PyTorch script that works with torchrun. dstrain "
-		   "exchanges its gradients with the strategy and compression of the flags or of "
-		   "RECIPE.\n"
+		   "COMMAND_LINE starts one rank of a PyTorch script that works with torchrun. "
+		   "dstrain exchanges its gradients with the strategy and compression of the flags "
+		   "or of RECIPE.\n"
 		   "Ctrl-C finishes the current step, saves a checkpoint and exits. A second "
-		   "Ctrl-C within a second aborts. A COMMAND is asked to exit instead.",
+		   "Ctrl-C within a second aborts. A script is asked to exit instead.",
 	.examples = run_examples,
 	.manual = "dstrain-run",
 	.run = run_main,

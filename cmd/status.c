@@ -65,7 +65,7 @@ static void add_training(struct table *table, const struct json *facts, bool liv
 	const struct json *model = json_get(facts, "model");
 
 	if (json_get(facts, "command")) {
-		table_add_pair(table, "command", "%s", json_get_text(facts, "command"));
+		table_add_pair(table, "program", "%s", json_get_text(facts, "command"));
 		add_seconds(table, facts, "elapsed_s", "elapsed");
 		add_text(table, facts, "software", "software");
 		summary_add_steps(table, facts);

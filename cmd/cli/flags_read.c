@@ -216,10 +216,10 @@ static void check_launched(struct reading *r)
 
 	if (flags->plain_count || !flags->operand_count)
 		problems_add(&r->problems, place,
-			     "'--launch' needs a command after '--': dstrain %s --launch "
+			     "'--launch' needs a command line after '--': dstrain %s --launch "
 			     "[FLAGS] -- %s",
 			     r->command->name,
-			     flags->operand_count ? flags->operands[0] : "COMMAND");
+			     flags->operand_count ? flags->operands[0] : "COMMAND_LINE");
 }
 
 /* True if the operands look like a command that lacks the "--" before it. */
@@ -250,7 +250,7 @@ static void suggest_separator(struct reading *r)
 		shell_add_word(&line, r->argv[i]);
 	}
 	problems_release(&r->problems);
-	problems_add(&r->problems, place, "a command must follow '--'; use: dstrain %s%s",
+	problems_add(&r->problems, place, "a command line must follow '--'; use: dstrain %s%s",
 		     r->command->name, buf_text(&line));
 }
 
@@ -295,7 +295,7 @@ static void check_operands(struct reading *r)
 	if (flags->operand_count < r->command->least)
 		problems_add(&r->problems, place, "'dstrain %s' needs %s%s", r->command->name,
 			     r->command->operands,
-			     r->command->command_suffices ? ", or a command after '--'" : "");
+			     r->command->command_suffices ? ", or a command line after '--'" : "");
 	if (flags->operand_count > r->command->most)
 		report_extra(r);
 }

@@ -375,8 +375,8 @@ static int take_command(struct adding *adding)
 	    read_hosts(adding, &hosts, "local:1", &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (hosts_slots(&hosts) > 1)
-		log_info("the command will run once, on this machine; to run a PyTorch script in "
-			 "every slot, add --train");
+		log_info("the shell command will run once, on this machine; to run a PyTorch "
+			 "script in every slot, add --train");
 	return EXIT_DONE;
 }
 

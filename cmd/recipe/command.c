@@ -174,7 +174,7 @@ void command_change(struct job_load *load, const char *const *words, size_t coun
 		assignments++;
 	if (!command)
 		problems_add(&load->problems, place,
-			     "unexpected argument '%s': the run has no command", words[0]);
+			     "unexpected argument '%s': the run has no command line", words[0]);
 	else if (assignments < count && words[assignments][0] != '-')
 		command_set(&load->given, key, words, count, place);
 	else

@@ -198,7 +198,7 @@ int job_load_build(struct job_load *load, size_t ranks, struct model **model, st
 	struct dataset data;
 
 	if (!job_kind(job)->model_is_known && !load->outline)
-		return error_set(err, "the size of a command's model is known only while it runs; "
+		return error_set(err, "the size of a script's model is known only while it runs; "
 				      "omit the recipe and pass --bytes, four for each parameter");
 	if (!job->data.entry)
 		return script_outline(model, job, load->outline, err);

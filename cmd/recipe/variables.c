@@ -69,8 +69,8 @@ static void add_checked(struct settings *recipe, const char *entry, struct locat
 	else if (is_listed(cache_names, entry))
 		problems_add(
 			problems, place,
-			"cannot pass the variable '%.*s', which locates dstrain's cache; to set "
-			"it for the program alone, begin the command with `env %.*s=VALUE`",
+			"cannot pass the variable '%.*s', which locates dstrain's cache; to set it "
+			"for the program alone, begin the command line with `env %.*s=VALUE`",
 			length, entry, length, entry);
 	else
 		variables_set(recipe, entry, place);
@@ -111,7 +111,7 @@ static void take_assignments(struct settings *recipe, bool in_file, struct probl
 
 		if (command->count == 1) {
 			problems_add(problems, command->place,
-				     "expected a command after the variable '%.*s'",
+				     "expected a command line after the variable '%.*s'",
 				     (int)variable_name_length(command->values[0]),
 				     command->values[0]);
 			return;
@@ -141,7 +141,7 @@ void variables_complete(struct settings *recipe, const struct opt_texts *flags,
 	list = settings_find(recipe, KEY);
 	if (list && job_kind_of(recipe) == JOB_KIND_BUILTIN) {
 		problems_add(problems, list->place,
-			     "env: applies only to a script or command; for a built-in model, set "
+			     "env: applies only to your own programs; for a built-in model, set "
 			     "env in the hosts file");
 		settings_remove(recipe, KEY);
 	}

@@ -235,7 +235,7 @@ static void log_unused_shares(const struct train *train)
 	SCOPED_FREE char *shares = hosts_shares(&train->hosts);
 
 	if (shares && !job_adopts(job))
-		log_warn("the hosts' shares apply only to commands%s",
+		log_warn("the hosts' shares apply only to unchanged scripts%s",
 			 job_kind(job)->divides_batch ? "; use train.share=measured" : "");
 	else if (shares && !job_takes_shares(job) && job->params.share != SHARE_EQUAL)
 		log_warn("the hosts' shares have no effect, because they need bsp or --auto");

@@ -211,7 +211,7 @@ void command_log_restart(const struct train *train)
 	size_t ranks = hosts_slots(&train->hosts);
 
 	if (count)
-		log_info("restarting the command with %zu rank%s (restart %u); to keep its "
-			 "progress, the script must load its own checkpoint",
+		log_info("restarting the program with %zu rank%s (restart %u); to keep its "
+			 "progress, it must load its own checkpoint",
 			 ranks, ranks == 1 ? "" : "s", count);
 }

@@ -157,7 +157,7 @@ static enum supervise_pause elastic_pauses(void *arg, bool defers)
 						: xasprintf("hosts for %zu ranks are available",
 							    change.next_ranks));
 	log_info("%s; %s before changing hosts", elastic->why,
-		 elastic->restarts	    ? "stopping the command"
+		 elastic->restarts	    ? "stopping the program"
 		 : pause == SUPERVISE_LEAVE ? "finishing the step"
 					    : "saving a checkpoint");
 	return pause;

@@ -498,7 +498,7 @@ struct json *summary_of_complete(const struct summary *summary, bool *is_stored)
 /* Launched programs keep checkpoints of their own. The error comes last, as it may have advice. */
 static void log_launched(const struct json *result, const char *error)
 {
-	log_info("%s after %s; to start the command again: dstrain resume %s %s%s",
+	log_info("%s after %s; to start the program again: dstrain resume %s %s%s",
 		 error ? "ended" : "stopped",
 		 units_show_seconds(json_get_real(result, "elapsed_s", 0)).text,
 		 shell_path(json_get_text(result, "run_dir")).text,

@@ -103,7 +103,7 @@ void train_privacy_resume(struct train *train, bool edited)
 void train_privacy_restart(struct train *train)
 {
 	if (job_privacy(&train->load->job) == JOB_SECRET_NOISE && command_restarts(train))
-		withhold_epsilon(train, "it would not cover the command's earlier starts");
+		withhold_epsilon(train, "it would not cover the script's earlier starts");
 }
 
 bool train_is_private(const struct train *train)

@@ -77,7 +77,7 @@ static void warn_local_limits(const struct train *train)
 	for (size_t i = 0; i < train->hosts.count; i++)
 		local |= train->hosts.entries[i].local;
 	if (local && job_has_command(&train->load->job))
-		log_warn("on this machine, only scripts named in the command and Python imports "
+		log_warn("on this machine, only files named in the command line and Python imports "
 			 "are read from the run's code snapshot; other programs, and Python with "
 			 "-E, -I or a new PYTHONPATH, read your current files");
 }

@@ -151,11 +151,10 @@ static char *search_above(const struct train *train, const char *module)
 		SCOPED_FREE char *package = xasprintf("%s/%s/__init__.py", root, module);
 
 		if (file_exists(file) || file_exists(package))
-			return xasprintf(
-				"the module is in '%s', but hosts receive only the program's "
-				"directory; start dstrain in '%s', with -- sh -c \"cd %s && "
-				"COMMAND\"",
-				root, root, shell_quote(path_below(root, directory)).text);
+			return xasprintf("the module is in '%s', but hosts receive only the "
+					 "program's directory; start dstrain in '%s', with -- sh "
+					 "-c \"cd %s && COMMAND_LINE\"",
+					 root, root, shell_quote(path_below(root, directory)).text);
 	}
 	return NULL;
 }

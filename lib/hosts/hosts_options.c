@@ -60,7 +60,7 @@ static const struct opt host_table[] = {
 	{ "slots", OPT_COUNT, AT(slots), "1", "number of workers to start on the host", .min = 1,
 	  .max = HOST_SLOTS },
 	{ "share", OPT_REAL, AT(share), "1",
-	  "relative part of a command's batches that each slot takes", .min = 1e-3, .max = 1e6 },
+	  "relative part of a script's batches that each slot takes", .min = 1e-3, .max = 1e6 },
 	{ "network", OPT_TEXT, AT(network), "",
 	  "subnet for training traffic, such as 10.0.0.0/24" },
 	{ "data_addr", OPT_TEXT, AT(data_addr), "", "IP address for training traffic" },

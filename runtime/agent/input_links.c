@@ -118,11 +118,9 @@ static void link_all(const struct input_link *links, size_t count, const char *c
 		if (link->is_input && path_below(SNAPSHOT_OUTSIDE, link->name) && left > 0 &&
 		    file_exists(link->path) && differs(sent, link->path, &left)) {
 			buf_addf(warning,
-				 "%s's own '%s' differs from the input; Python reads the "
-				 "input, "
+				 "%s's own '%s' differs from the input; Python reads the input, "
 				 "but native code reads the host's files; move them, or pass the "
-				 "path in "
-				 "the command",
+				 "path in the command line",
 				 host.nodename, link->path);
 			left = 0;
 		}

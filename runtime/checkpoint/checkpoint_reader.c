@@ -491,8 +491,8 @@ const char *checkpoint_reader_warning(const struct checkpoint_reader *reader)
 	if (own->skipped)
 		return "the strategy's per-replica state was saved for another layout, so the "
 		       "replicas start from the averaged weights";
-	return "the compressor's state was saved for another layout, so it is reset, apart from "
-	       "the residuals";
+	return "the compression scheme's state was saved for another layout, so it is reset, apart "
+	       "from the residuals";
 }
 
 int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)
@@ -510,7 +510,7 @@ int checkpoint_reader_end(struct checkpoint_reader *reader, struct error *err)
 	reader_add_own(reader);
 	if (reader->files[OWN].skipped && net_rank(reader->net) == 0)
 		log_info("the checkpoint has no per-rank state for this sync strategy and "
-			 "compressor, so all ranks start from the averaged weights");
+			 "compression scheme, so all ranks start from the averaged weights");
 	return reader_check(reader, err);
 }
 

@@ -89,9 +89,8 @@ static bool is_version1(const struct job *job)
 }
 
 const struct feature job_feature_table[FEATURE_COUNT] = {
-	[FEATURE_SCRIPT] = { "model.script", "scripts that import dstrain",
-			     "use a built-in model" },
-	[FEATURE_COMMAND] = { "model.command", "torchrun scripts", "use a built-in model" },
+	[FEATURE_SCRIPT] = { "model.script", "attached scripts", "use a built-in model" },
+	[FEATURE_COMMAND] = { "model.command", "unchanged scripts", "use a built-in model" },
 	[FEATURE_LAUNCH] = { "--launch", "--launch", "remove --launch" },
 	[FEATURE_PRETRAINED] = { "model.pretrained", "pretrained models", "set model.preset=mlp" },
 	[FEATURE_UNSPLITTABLE] = { "model.preset", "models other than gpt and llama",
@@ -117,7 +116,7 @@ const struct feature job_feature_table[FEATURE_COUNT] = {
 				    "remove train.class_weights" },
 	[FEATURE_MEASURED_SHARES] = { "train.share", "measured batch shares",
 				      "set train.share to equal" },
-	[FEATURE_COMMAND_SHARES] = { "train.share", "dividing a torchrun script's batches by speed",
+	[FEATURE_COMMAND_SHARES] = { "train.share", "dividing a script's batches by speed",
 				     "remove train.share" },
 	[FEATURE_CONTINUE] = { "on_failure", "continuing without lost hosts", "remove on_failure" },
 	[FEATURE_BEST] = { "checkpoint.best", "best checkpoints", "set checkpoint.best to none" },
@@ -207,7 +206,7 @@ static const struct conflict conflicts[] = {
 	  "remove it, or name a strategy and a scheme" },
 	{ FEATURE(AUTO), FEATURE(LAUNCH), "which leaves synchronisation to the program",
 	  "to let dstrain exchange a PyTorch script's gradients, use: dstrain run --auto -- "
-	  "COMMAND" },
+	  "COMMAND_LINE" },
 
 	{ FEATURE(GRADIENT_NOISE), FEATURES_PROGRAM, NULL,
 	  "set sync.strategy=fedavg to add it to the averaged weights" },

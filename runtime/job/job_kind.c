@@ -6,7 +6,7 @@
 #include "lib/base/memory.h"
 #include "lib/config/setting.h"
 
-#define NOT_FOR_COMMAND "does not apply to a command, "
+#define NOT_FOR_COMMAND "does not apply to a script, "
 
 static const char *command_refusal(const char *key)
 {
@@ -25,7 +25,7 @@ static const char *command_refusal(const char *key)
 		{ "train.patience", evaluation },
 		{ "checkpoint.", NOT_FOR_COMMAND "which writes its own checkpoints; dstrain saves "
 						 "only the final weights" },
-		{ "model.", "cannot be combined with a command, which builds its own model; remove "
+		{ "model.", "cannot be combined with a script, which builds its own model; remove "
 			    "one of them" },
 	};
 
@@ -38,13 +38,13 @@ static const char *command_refusal(const char *key)
 static const char *script_refusal(const char *key)
 {
 	(void)key;
-	return "applies only to built-in models, not to a script (model.script)";
+	return "applies only to built-in models, not to an attached script (model.script)";
 }
 
 static const char *launch_refusal(const char *key)
 {
 	(void)key;
-	return "applies only to training, not to a launched command (launch.command)";
+	return "applies only to training, not to a launched program (launch.command)";
 }
 
 const struct job_kind job_kinds[JOB_KINDS] = {

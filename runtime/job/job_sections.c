@@ -62,7 +62,7 @@ static const struct opt stall_options[] = {
 
 static const struct opt restart_options[] = {
 	{ "max_restarts", OPT_COUNT, ROW(max_restarts), "3",
-	  "with --ranks, how often to restart the command after a failure", .min = 0, .max = 1e6 },
+	  "with --ranks, how often to restart the script after a failure", .min = 0, .max = 1e6 },
 	{ 0 }
 };
 
@@ -88,17 +88,17 @@ static const struct opt command_environment_options[] = {
 
 static const struct opt launch_options[] = {
 	{ "command", OPT_TEXTS, offsetof(struct launch_params, command), "",
-	  "command and arguments to run in each slot instead of training" },
+	  "command line to run in each slot instead of training" },
 	{ "directory", OPT_TEXT, offsetof(struct launch_params, directory), "",
-	  "working directory of the command; default: the current directory" },
+	  "working directory of the program; default: the current directory" },
 	{ 0 }
 };
 
 static const struct opt command_options[] = {
 	{ "command", OPT_TEXTS, offsetof(struct launch_params, command), "",
-	  "command that starts an unchanged torchrun script; see dstrain-pytorch(7)" },
+	  "command line that starts an unchanged PyTorch script; see dstrain-pytorch(7)" },
 	{ "directory", OPT_TEXT, offsetof(struct launch_params, directory), "",
-	  "working directory of the command; default: the current directory" },
+	  "working directory of the program; default: the current directory" },
 	{ 0 }
 };
 
@@ -135,11 +135,11 @@ static const struct opt model_options[] = {
 
 static const struct opt script_options[] = {
 	{ "script", OPT_PATH, offsetof(struct script_params, file), "",
-	  "your own training script, which imports dstrain; see dstrain-script(7)" },
+	  "attached script, which calls dstrain.attach; see dstrain-script(7)" },
 	{ "arguments", OPT_TEXTS, offsetof(struct script_params, arguments), "",
-	  "arguments passed to the script" },
+	  "arguments passed to the attached script" },
 	{ "python", OPT_TEXTS, offsetof(struct script_params, python), "python3",
-	  "interpreter for the script, unless the hosts file sets one" },
+	  "interpreter for the attached script, unless the hosts file sets one" },
 	{ 0 }
 };
 

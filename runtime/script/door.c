@@ -79,11 +79,10 @@ int door_accept(struct door *door, int *socket, struct error *err)
 		file_close(&client);
 		if (bypasses)
 			return error_set(
-				err,
-				"the script connected to MASTER_PORT instead of dstrain's "
-				"process group; extend PYTHONPATH instead of replacing it, as in "
-				"PYTHONPATH=.:$PYTHONPATH, and do not start Python with -E, -I or "
-				"-S; or run the command with --launch");
+				err, "the script connected to MASTER_PORT instead of dstrain's "
+				     "process group; extend PYTHONPATH instead of replacing it, as "
+				     "in PYTHONPATH=.:$PYTHONPATH, and do not start Python with "
+				     "-E, -I or -S; or run the script with --launch");
 		if (poll(polled, 3, -1) < 0 && errno != EINTR)
 			return error_set(err, "cannot wait for the script: %s", strerror(errno));
 	}

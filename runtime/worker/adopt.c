@@ -344,8 +344,8 @@ static int supervise(struct adopted *adopted, struct error *err)
 		return -1;
 	if (adopted->never_trained && ddp_needs_exchange(adopted->rank->env->job))
 		rank_warn(adopted->rank,
-			  "the sync strategy and compression had no effect, because "
-			  "the command never trained a DistributedDataParallel model");
+			  "the sync strategy and compression had no effect, because the script "
+			  "never trained a DistributedDataParallel model");
 	return 0;
 }
 

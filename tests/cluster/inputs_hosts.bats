@@ -37,7 +37,7 @@ launch() { # [FLAGS] -- COMMAND...
 	cd project/trainer
 	echo 'import sys; sys.path.append(".."); import model' >train.py
 	run -1 user run --hosts ../../hosts.yaml --run-dir ../../a -- /usr/bin/python3 train.py
-	assert_regex "${lines[-1]}" "start dstrain in '.*/project', with -- sh -c \"cd trainer && COMMAND"
+	assert_regex "${lines[-1]}" "start dstrain in '.*/project', with -- sh -c \"cd trainer && COMMAND_LINE"
 	refute_regex "${lines[-1]}" 'install it'
 	cd "$BATS_TEST_TMPDIR/project"
 	launch --run-dir ../b -- sh -c "cd trainer && /usr/bin/python3 train.py"

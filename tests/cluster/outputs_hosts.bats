@@ -226,7 +226,7 @@ copies() {
 	lab link h1 down
 	wait "$pid" || { cat said && false; }
 	assert_equal "$(cat run/outputs/out/result)" 'rank 0 of 1 from 42'
-	grep -q 'restarting the command with 1 rank (restart 1)' said
+	grep -q 'restarting the program with 1 rank (restart 1)' said
 }
 
 @test "a model saved outside the directory comes home with its settings, and nothing else does" {

@@ -38,8 +38,6 @@ int component_refuse(struct error *err, const char *format, ...)
 	subject = xvasprintf(format, args);
 	va_end(args);
 	utf8_mask_controls(subject);
-	error_set(err,
-		  "%.200s is not supported; train with a PyTorch script (model.script) instead",
-		  subject);
+	error_set(err, "%.200s is not supported; train with a PyTorch script instead", subject);
 	return -1;
 }

@@ -107,7 +107,7 @@ current: Link | None = None
 def for_attach() -> Link | None:
     """Returns the link for dstrain.attach, or None if the script was started without dstrain."""
     if "DSTRAIN_WORKER" in os.environ:
-        raise RuntimeError("a script that calls dstrain.attach cannot run as a command; set "
+        raise RuntimeError("a script that calls dstrain.attach cannot follow '--'; set "
                            "model.script in a recipe instead")
     return current
 

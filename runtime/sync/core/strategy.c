@@ -14,7 +14,7 @@ const struct opt sync_options[] = {
 	{ "bucket", OPT_BYTES, offsetof(struct sync_params, bucket_bytes), "1MiB",
 	  "minimum size of a gradient bucket", .min = 1024, .max = 1e12 },
 	{ "by_host", OPT_BOOL, offsetof(struct sync_params, by_host), "yes",
-	  "if a command uses NCCL, the ranks of each host act as one replica" },
+	  "if a script uses NCCL, the ranks of each host act as one replica" },
 	{ "only", OPT_TEXTS, offsetof(struct sync_params, only), "",
 	  "patterns of the tensors to synchronise; the others stay private to each rank" },
 	{ 0 }

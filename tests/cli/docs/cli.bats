@@ -247,7 +247,7 @@ dstrain: error: unknown flag '--xyzzy'"
 @test "operands that are missing or too many" {
 	run "$DSTRAIN" check
 	assert_failure 2
-	assert_line "dstrain: error: 'dstrain check' needs RECIPE, or a command after '--'"
+	assert_line "dstrain: error: 'dstrain check' needs RECIPE, or a command line after '--'"
 	run "$DSTRAIN" check a b c
 	assert_failure 2
 	assert_line "dstrain: error: unexpected argument 'b'"

@@ -85,7 +85,7 @@ assert_resumes_exactly() { # REPLICAS STAGES TENSOR [FLAGS]
 		# shellcheck disable=SC2086 # several arguments
 		run resume run $change
 		assert_success
-		assert_output --partial "the compressor's state was saved for another layout"
+		assert_output --partial "the compression scheme's state was saved for another layout"
 	done
 	run resume run 8 1 3 1
 	assert_success

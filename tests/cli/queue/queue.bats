@@ -140,7 +140,7 @@ is_measured() { # RANKS
 @test "errors say what to do" {
 	run queue add
 	assert_failure 2
-	assert_output --partial "'dstrain queue add' needs a recipe, or a command after \`--\`"
+	assert_output --partial "'dstrain queue add' needs a recipe, or a command line after \`--\`"
 	run queue add recipe.yaml --ranks 3..4
 	assert_failure 2
 	assert_output --partial "--ranks requires at least 3 ranks, but the hosts have only 2"

@@ -126,7 +126,7 @@ print(eval(sys.argv[2]))' "$@"
 	wait_for 60 test -e up-0 -a -e up-1
 	wait_for 60 status_shows run '^state +running$'
 	run -0 ./dstrain status run
-	assert_line --regexp '^command +sh -c '
+	assert_line --regexp '^program +sh -c '
 	./dstrain stop run
 	assert [ -e saved-0 -a -e saved-1 ]
 	assert_equal "$(result run 'r["state"], r["exit_status"]')" "('stopped', 143)"

@@ -166,7 +166,7 @@ socket.socket().bind(("", port))'
 		assert_equal "$(tail -n 1 run/logs/rank-$rank.log)" saved
 	done
 	said
-	assert_output --partial "to start the command again: dstrain resume run"
+	assert_output --partial "to start the program again: dstrain resume run"
 }
 
 @test "a second interrupt or the end of the grace period kills the remaining processes" {
@@ -252,13 +252,13 @@ assert not {"step", "loss", "checkpoint_step"} & set(r), r'
 	for set in sync=ds_sync compress=topk data.format=csv model=mlp train.epochs=3 seed=1 transport=inproc; do
 		run launch --set "$set" -- true
 		assert_failure 2
-		assert_output --partial "applies only to training, not to a launched command (launch.command)"
+		assert_output --partial "applies only to training, not to a launched program (launch.command)"
 	done
 	run launch --emulate "$REPO/recipes/networks/two-racks.yaml" -- true
 	assert_failure 2
 	run launch python3 train.py --lr 0.1
 	assert_failure 2
-	assert_line "dstrain: error: '--launch' needs a command after '--': dstrain run --launch [FLAGS] -- python3"
+	assert_line "dstrain: error: '--launch' needs a command line after '--': dstrain run --launch [FLAGS] -- python3"
 	run launch
 	assert_failure 2
 	[ ! -e run ]

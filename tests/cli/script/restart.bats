@@ -16,7 +16,7 @@ command_run() { # PROGRAM [FLAGS]
 		until [ -s starts-0 ]; do sleep 0.05; done; exit 7' --ranks 2
 	assert_success
 	assert_output --partial 'exited with status 7'
-	assert_line --partial 'restarting the command with 2 ranks (restart 1); to keep its progress, the script must load its own checkpoint'
+	assert_line --partial 'restarting the program with 2 ranks (restart 1); to keep its progress, it must load its own checkpoint'
 	assert_equal "$(cat starts-0 starts-1)" $'0/3\n1/3\n0/3\n1/3'
 }
 
@@ -27,7 +27,7 @@ command_run() { # PROGRAM [FLAGS]
 	assert_line --partial 'giving up after 1 restart; to allow more, set model.max_restarts'
 	run ./dstrain resume run --set model.max_restarts=0
 	assert_failure 1
-	assert_line --partial 'the script must load its own checkpoint'
+	assert_line --partial 'it must load its own checkpoint'
 	assert_equal "$(cat starts)" $'0\n1\n2'
 }
 

@@ -85,7 +85,7 @@ matches() { # CASE STEPS [FLAGS]
 	cmp <(tail -c 108 run/checkpoints/step-80/model.safetensors) <(tail -c 108 bsp/checkpoints/step-80/model.safetensors)
 	run train "${flags[@]}" --run-dir chain --set sync=fedchain --set sync.accumulate=2
 	assert_failure 2
-	assert_output --partial "does not support scripts that import dstrain with sync.accumulate or sync.lr_factor"
+	assert_output --partial "does not support attached scripts with sync.accumulate or sync.lr_factor"
 }
 
 @test "a resumed run has the state of after the update, the epoch and an unfinished accumulation" {

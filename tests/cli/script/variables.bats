@@ -56,10 +56,10 @@ printed() { # [RUN]: the last line of the last rank
 	refused "invalid variable name 'a.b'" run --set env.a.b=c -- true
 	refused "'RANK': dstrain sets it" run -- RANK=1 true
 	refused "'HOME', which locates" run --env HOME -- true
-	refused "expected a command after the variable 'B'" run -- A=1 B=2
+	refused "expected a command line after the variable 'B'" run -- A=1 B=2
 	refused "'ABSENT', which is not set" run --env ABSENT -- true
 	refused "'ABSENT', which is not set" queue add --env ABSENT -- true
-	refused "applies only to a script or command" run "$REPO/recipes/bsp.yaml" --env A=1
+	refused "applies only to your own programs" run "$REPO/recipes/bsp.yaml" --env A=1
 	[ ! -e runs ]
 	run -0 ./dstrain run --dry-run -- HF_TOKEN=abc true
 	assert_line "variables for each rank: HF_TOKEN=abc"

@@ -9,7 +9,7 @@ load ../../support/lean
 SEEDED="compress.noise=seeded: anyone who knows the seed can reproduce the noise"
 UNPROTECTED="no epsilon is reported, because the earlier steps have no privacy guarantee"
 CHANGED="no epsilon is reported, because the earlier steps had other noise settings"
-RESTARTED="no epsilon is reported, because it would not cover the command's earlier starts"
+RESTARTED="no epsilon is reported, because it would not cover the script's earlier starts"
 
 noisy() { # DIRECTORY [FLAGS]
 	train --run-dir "$1" --set compress=dp_sign --set train.steps=6 "${@:2}"

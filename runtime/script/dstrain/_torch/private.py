@@ -205,7 +205,7 @@ def usable(feature: str) -> bool:
 def require(*features: str) -> None:
     for text in filter(None, map(problem, features)):
         raise RuntimeError(f"{text}; install a tested version (PyTorch {TESTED}, Accelerate 1.16), "
-                           "or run the command with --launch")
+                           "or run the script with --launch")
 
 
 for _feature in FEATURES:

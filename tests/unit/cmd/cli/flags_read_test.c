@@ -36,7 +36,7 @@ static const struct command demo = { .name = "demo",
 				     .most = 1,
 				     .flags = table,
 				     .flags_size = sizeof(struct demo_flags),
-				     .command_usage = "[FILE] -- COMMAND...",
+				     .command_usage = "[FILE] -- COMMAND_LINE",
 				     .command_suffices = true };
 
 /* The result borrows from a buffer that the next call overwrites. Errors go to the file "errors".
@@ -132,9 +132,9 @@ static void mistakes_are_reported(void **state)
 		{ "r.yaml -x", "unknown flag '-x'" },
 		{ "r.yaml --hosts", "'--hosts' needs a value (HOSTS)" },
 		{ "r.yaml --max-steps 0", "'0' is out of range; expected 1 to 100" },
-		{ "-q", "'dstrain demo' needs RECIPE, or a command after '--'" },
+		{ "-q", "'dstrain demo' needs RECIPE, or a command line after '--'" },
 		{ "r.yaml -H a b", "unexpected argument 'b'; separate several hosts with commas" },
-		{ "--launch ls", "'--launch' needs a command after '--'" },
+		{ "--launch ls", "'--launch' needs a command line after '--'" },
 		{ "-q python t.py --lr 1", "use: dstrain demo -q -- python t.py --lr 1" },
 	};
 

@@ -188,15 +188,16 @@ static void scripts_refuse_what_needs_a_built_in_model(void **state)
 {
 	static const struct refusal_case cases[] = {
 		{ "", NULL },
-		{ "sync=gadmm", "does not support scripts that import dstrain; use a built-in "
+		{ "sync=gadmm", "does not support attached scripts; use a built-in "
 				"model, or set sync.strategy=bsp" },
-		{ "sync=ist", "'ist' does not support scripts" },
-		{ "sync=fedbcd", "'fedbcd' does not support scripts" },
-		{ "sync=coded_reduce", "'coded_reduce' does not support scripts" },
+		{ "sync=ist", "'ist' does not support attached scripts" },
+		{ "sync=fedbcd", "'fedbcd' does not support attached scripts" },
+		{ "sync=coded_reduce", "'coded_reduce' does not support attached scripts" },
 		{ "sync=fedgen", "use 'scaffold' or 'fedprox'" },
 		{ "fault.aggregate.scale=1",
 		  "set sync.strategy=fedavg to add it to the averaged weights" },
-		{ "sync.only=a*", "sync.only: private layers cannot be used with scripts" },
+		{ "sync.only=a*",
+		  "sync.only: private layers cannot be used with attached scripts" },
 	};
 
 	(void)state;
@@ -208,7 +209,7 @@ static void commands_refuse_with_the_reason(void **state)
 {
 	static const struct refusal_case cases[] = {
 		{ "sync=fedchain",
-		  "'fedchain' does not support torchrun scripts, because it compares the "
+		  "'fedchain' does not support unchanged scripts, because it compares the "
 		  "losses of several models" },
 		{ "train.share=measured", NULL },
 		{ "train.batch=8", "set the batch size in the script" },
@@ -217,7 +218,7 @@ static void commands_refuse_with_the_reason(void **state)
 		{ "train.eval_every=1", "evaluate in the script" },
 		{ "checkpoint.every=5", "which writes its own checkpoints" },
 		{ "train.optimizer.lr=1", "has its own data, optimizer and device" },
-		{ "model.preset=mlp", "model.preset: cannot be combined with a command" },
+		{ "model.preset=mlp", "model.preset: cannot be combined with a script" },
 		{ "data.where=hosts", "a script reads its own data" },
 		{ "compress=dq_sgd", "adapts to the length of the run" },
 		{ "compress=dgc", "set train.steps" },

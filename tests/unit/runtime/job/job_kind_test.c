@@ -69,9 +69,9 @@ static void a_kind_reads_the_keys_that_its_properties_need(void **state)
 static void each_kind_explains_a_key_of_another_kind(void **state)
 {
 	(void)state;
-	assert_refused(SCRIPT "train: {device: cpu}\n", "not to a script (model.script)");
+	assert_refused(SCRIPT "train: {device: cpu}\n", "not to an attached script (model.script)");
 	assert_refused(COMMAND "train: {epochs: 2}\n", "set the length in the script");
-	assert_refused(LAUNCH "train: {epochs: 2}\n", "not to a launched command");
+	assert_refused(LAUNCH "train: {epochs: 2}\n", "not to a launched program");
 }
 
 static void an_empty_program_name_is_refused(void **state)
