@@ -7,7 +7,7 @@ setup() {
 	cd "$BATS_TEST_TMPDIR" || return
 	mkdir -p tests/cli build/tests/unit
 	cp "$REPO/tests/run" tests/
-	unset RESULTS LIMIT CI
+	unset RESULTS LIMIT CI ASAN_OPTIONS UBSAN_OPTIONS
 }
 
 # A unit test binary NAME that prints its standard input and then runs COMMAND.
