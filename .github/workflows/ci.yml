@@ -29,6 +29,6 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # Includes mypy and `make check-pinned`, with the current PyTorch.
       - run: bash .ci/run
-        if: github.event_name == 'push' || github.event_name == 'pull_request'
+        if: github.event_name == 'push' || github.event_name == 'pull_request' || matrix.release != 'bookworm'
       - run: bash .ci/full
-        if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+        if: (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && matrix.release == 'bookworm'
