@@ -22,6 +22,7 @@ from functools import partial
 
 import auto_networks
 import auto_runs
+import summaries
 from auto_networks import SITUATIONS
 from markdown_table import head, row
 from runs import DSTRAIN, Record, follow, in_parallel, sets
@@ -309,6 +310,7 @@ class Contest:
         ]
         return [*cells, *texts]
 
+    @summaries.summarised(summaries.regret)
     def report(self, cases: list[Case]) -> None:
         results, details = [], []
         for case, auto in [(each, auto) for each in cases for auto in each.autos]:

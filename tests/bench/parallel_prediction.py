@@ -17,6 +17,7 @@ import tempfile
 import time
 from pathlib import Path
 
+import summaries
 from markdown_table import head, row
 from runs import DSTRAIN
 
@@ -109,12 +110,8 @@ def compare(recipe: str, ranks: int, settings: str) -> None:
     sys.stdout.flush()
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--match", default="", help="run only settings that match this expression")
-    parser.add_argument("--ranks", type=int, help="run only cases with this number of ranks")
-    parser.add_argument("--layers", type=int, default=8, help="blocks of the GPT")
-    args = parser.parse_args()
+@summaries.summarised(summaries.memory)
+def report(args: argparse.Namespace) -> None:
     with tempfile.TemporaryDirectory() as scratch:
         os.chdir(scratch)
         Path("text.txt").write_text("the quick brown fox jumps over the lazy dog. " * 20)
@@ -124,3 +121,12 @@ def main() -> None:
         for recipe, ranks, settings in cases():
             if re.search(args.match, settings) and args.ranks in (None, ranks):
                 compare(recipe.replace("layers: 8", f"layers: {args.layers}"), ranks, settings)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--match", default="", help="run only settings that match this expression")
+    parser.add_argument("--ranks", type=int, help="run only cases with this number of ranks")
+    parser.add_argument("--layers", type=int, default=8, help="blocks of the GPT")
+    args = parser.parse_args()
+    report(args)

@@ -279,6 +279,20 @@ commit_all() {
 	done <commands
 }
 
+@test "a benchmark publishes its summary, and prints every case to standard error" {
+	PYTHONPATH=$REPO/tests/bench python3 -B - >summary 2>cases <<-'END'
+		import runpy, os
+		allreduce = runpy.run_path(os.environ["PYTHONPATH"] + "/allreduce")
+		summaries = allreduce["summaries"]
+		with summaries.summarised(summaries.allreduce):
+		    print("With reno:\n\n| limit |\n|---|\n| 1 |")
+		    peers = {1024: 20, 4096: 1, 16384: 18}
+		    allreduce["print_table"]("shm", {(2, n): {"shm": 2, "mpi-shm": peers[n]} for n in peers})
+	END
+	assert_equal "$(tail -1 summary)" "| shared memory | 2 | 2 us | 2 us | 0.50 to 10.00 |"
+	grep -qF "| 2 | 4 KiB | 2 us | 1 us | 0.50 |" cases
+}
+
 # dstrain has no JSON for either, so the benchmarks depend on the wording.
 @test "benchmarks recognise a diverged run and the settings that check suggests" {
 	run -1 train --set train.optimizer.lr=1e30
