@@ -104,7 +104,7 @@ for category, entries in json.load(sys.stdin).items():
 	assert [ "$(commands | wc -l)" -gt 20 ]
 	for command in $(commands); do
 		command_page "$command"
-		assert grep -qE "^\.It Cm $command( |\$)" man/dstrain.1
+		assert grep -qE "^\.It Cm ([a-z]+ , )*$command( |\$)" man/dstrain.1
 	done
 }
 
