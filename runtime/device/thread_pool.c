@@ -1,7 +1,8 @@
 /*
  * The threads of one rank. They busy-wait for work for a while, then sleep. A thread that wakes
  * late finds the round closed: the caller waits only for threads that have started, so that a
- * descheduled thread does not delay a round.
+ * descheduled thread does not delay a round. Each thread starts with its own range of the chunks,
+ * whose input it probably wrote in the last round, and then helps with the other ranges.
  */
 #include "runtime/device/thread_pool.h"
 
@@ -21,6 +22,8 @@
 enum { OPEN = 1 << 30, SPINS = 16, LINE = 64 };
 
 struct member {
+	_Alignas(LINE) atomic_size_t next; /* next chunk of its range */
+	size_t end;
 	struct thread_pool *pool;
 	size_t number;
 	void *workspace; /* owned */
@@ -31,10 +34,8 @@ struct thread_pool {
 	struct member *members;
 	size_t threads, workspace_bytes;
 	bool crowded;		/* fewer CPUs than threads: no busy-waiting */
-	thread_pool_work *work; /* these three are written only between rounds */
+	thread_pool_work *work; /* these two are written only between rounds */
 	void *arg;
-	size_t chunks;
-	_Alignas(LINE) atomic_size_t next; /* next chunk */
 	_Alignas(LINE) atomic_uint round;  /* number of the round */
 	_Alignas(LINE) atomic_int at_work; /* threads at work, plus OPEN while more may join */
 
@@ -118,11 +119,14 @@ static void wait_end(struct thread_pool *pool)
 
 static void take_chunks(struct thread_pool *pool, size_t member)
 {
-	size_t chunk;
+	for (size_t i = 0; i < pool->threads; i++) {
+		struct member *range = &pool->members[(member + i) % pool->threads];
+		size_t chunk;
 
-	while ((chunk = atomic_fetch_add_explicit(&pool->next, 1, memory_order_relaxed)) <
-	       pool->chunks)
-		pool->work(pool->arg, chunk, member);
+		while (atomic_load(&range->next) < range->end &&
+		       (chunk = atomic_fetch_add(&range->next, 1)) < range->end)
+			pool->work(pool->arg, chunk, member);
+	}
 }
 
 static void thread_pool_leave(struct thread_pool *pool)
@@ -163,7 +167,7 @@ struct thread_pool *thread_pool_new(size_t threads)
 	struct thread_pool *pool = xaligned(sizeof(*pool));
 
 	assert(threads > 0);
-	pool->members = xcalloc(threads, sizeof(*pool->members));
+	pool->members = xaligned(threads * sizeof(*pool->members));
 	pthread_mutex_init(&pool->lock, NULL);
 	pthread_cond_init(&pool->begin, NULL);
 	pthread_cond_init(&pool->end, NULL);
@@ -194,8 +198,11 @@ void thread_pool_run(struct thread_pool *pool, size_t chunks, thread_pool_work *
 	}
 	pool->work = work;
 	pool->arg = arg;
-	pool->chunks = chunks;
-	atomic_store(&pool->next, 0);
+	for (size_t i = 0; i < pool->threads; i++) {
+		atomic_store_explicit(&pool->members[i].next, chunks * i / pool->threads,
+				      memory_order_relaxed);
+		pool->members[i].end = chunks * (i + 1) / pool->threads;
+	}
 	atomic_fetch_or(&pool->at_work, OPEN);
 	atomic_fetch_add(&pool->round, 1);
 	wake_members(pool);

@@ -153,7 +153,7 @@ static void copy_rows(float *to, size_t to_width, const float *from, size_t step
 INLINE void prefetch_row(const struct attention *a, const float *rows, size_t step, size_t i)
 {
 	for (size_t j = 0; j < a->width && i < a->positions; j += LINE)
-		__builtin_prefetch(rows + i * step + j, 0, 2);
+		prefetch(rows + i * step + j);
 }
 
 /* Packs columns of B from the rows of its transpose. */

@@ -1,7 +1,7 @@
 /*
  * Matrix products. A tile of the result stays in registers while rows of V are multiplied by single
  * elements of S. Tiles read V from packed panels of their width, which stay in the L2 cache, and S
- * in place unless its steps are apart. Every sum is added in the order of k, in registers and then
+ * from the L1 cache. Every sum is added in the order of k, in registers and then
  * block by block.
  */
 #include "runtime/device/simd/simd.h"
@@ -25,13 +25,16 @@ enum { PACKED = 48 }; /* columns for which packing S pays */
 enum { BAND = 128 / PACKED_ROWS, PACKED_STEP = MOST_SCATTERED * PACKED_ROWS + LINE };
 _Static_assert(BAND *PACKED_STEP >= MOST_ADJOINING * PACKED_ROWS, "a transposed row of tiles fits");
 
-/* On ARM, all tiles read S from packed rows, for vec_element. */
-enum { PACKS = WIDTH == 4 && REGISTERS == 32 };
+/* Tall tiles always read S from packed rows, which need only one pointer. */
+enum { PACKS = REGISTERS == 32 };
+enum { UNROLL = 4 }; /* steps for each line of S that is prefetched */
 
 /* One block of k for one tile. */
 struct tile {
 	size_t k;
 	const float *s, *v;
+	const float *unpacked; /* S in place */
+	const size_t *ahead;   /* [k / UNROLL]: offsets from there to prefetch */
 	size_t s_y, s_k, v_k;
 	float *panel; /* packed V: [k][COLUMNS] */
 	float *c;
@@ -118,52 +121,57 @@ INLINE void end(const struct tile *t, vec (*sum)[2], size_t rows, size_t vecs)
 			vec_store(c + i * c_y + j * WIDTH, sum[i][j]);
 }
 
-/* `adjoin`: the steps of S are contiguous, else its rows; `copies`: packs V into the panel while
- * reading it. */
-INLINE void multiply(const struct tile *t, size_t rows, size_t vecs, bool adjoin, bool copies)
+/* Adds the next step to the sums, and advances S and V. `adjoin`: the steps of S are contiguous,
+ * else its rows; `copies`: packs V into the panel while reading it. */
+INLINE void add_step(struct tile *t, vec (*sum)[2], size_t rows, size_t vecs, bool adjoin,
+		     bool copies)
 {
-	/* Rows of a tall tile share pointers, which occupy registers, too. A short tile has less
-	 * work per step to hide the loop's own instructions. */
-	enum { GROUP = ROWS > 6 ? 3 : 1, UNROLL = ROWS > 6 ? 2 : 4 };
-	vec sum[ROWS][2], v[2];
-	const float *s[(ROWS + GROUP - 1) / GROUP], *from = t->v;
-	float *to = t->panel;
-	size_t s_y = adjoin ? t->s_y : 1, s_k = adjoin ? 1 : t->s_k, v_k = t->v_k;
+	vec v[2];
+
+	UNROLLED (j, vecs) {
+		v[j] = vec_load((copies ? t->v : t->panel) + j * WIDTH);
+		if (copies)
+			vec_store(t->panel + j * WIDTH, v[j]);
+	}
+	for (size_t j = 0; copies && j < COLUMNS; j += LINE)
+		prefetch(t->v + COLUMNS + j);
+	UNROLLED (i, rows)
+		UNROLLED (j, vecs)
+			if (adjoin)
+				sum[i][j] += t->s[i * t->s_y] * v[j];
+			else
+				sum[i][j] = vec_add_product(sum[i][j], v[j], t->s, i);
+	t->s += PACKS ? PACKED_ROWS : adjoin ? 1 : t->s_k;
+	t->v += copies ? t->v_k : 0;
+	t->panel += COLUMNS;
+}
+
+/* Prefetches are spread over the steps, because a burst stalls until most of it has arrived. */
+INLINE void multiply(const struct tile *tile, size_t rows, size_t vecs, bool adjoin, bool copies)
+{
+	struct tile t = *tile;
+	const float *c_end = t.c + (t.c_x == 1 ? rows * t.c_y : t.columns * t.c_x);
+	vec sum[ROWS][2];
 
 	if (PACKS && adjoin)
 		__builtin_unreachable(); /* leaves these functions empty */
-	UNROLLED (i, rows) {
-		s[i / GROUP] = t->s + i / GROUP * GROUP * s_y;
+	UNROLLED (i, rows)
 		UNROLLED (j, vecs)
 			sum[i][j] = (vec){ 0 };
-		for (size_t j = 0; j < vecs * WIDTH && t->c_x == 1; j += LINE)
-			__builtin_prefetch(t->c + i * t->c_y + j, 1);
+	for (size_t p = 0; p < t.k / UNROLL; p++) {
+		prefetch(t.unpacked + t.ahead[p]);
+		if (t.c < c_end) {
+			for (size_t j = 0; j < COLUMNS; j += LINE)
+				prefetch(t.c + j);
+			t.c += t.c_x * t.c_y;
+		}
+		UNROLLED (i, UNROLL)
+			add_step(&t, sum, rows, vecs, adjoin, copies);
 	}
-	for (size_t j = 0; t->c_x != 1 && j < t->columns; j++)
-		__builtin_prefetch(t->c + j * t->c_x + rows - 1, 1);
-#pragma GCC unroll UNROLL
-	for (size_t p = t->k; p > 0; p--) {
-		UNROLLED (j, vecs) {
-			v[j] = vec_load(from + j * WIDTH);
-			if (copies)
-				vec_store(to + j * WIDTH, v[j]);
-		}
-		UNROLLED (i, rows) {
-			vec x = PACKS ? vec_element(s[0], i)
-				      : vec_all(s[i / GROUP][i % GROUP * s_y]);
-
-			UNROLLED (j, vecs)
-				sum[i][j] += x * v[j];
-		}
-		UNROLLED (i, (rows + GROUP - 1) / GROUP) {
-			s[i] += s_k;
-			if (GROUP > 1) /* prevents compilers from merging the pointers */
-				__asm__("" : "+r"(s[i]));
-		}
-		to += COLUMNS;
-		from += v_k;
-	}
-	end(t, sum, rows, vecs);
+#pragma GCC unroll 1
+	for (size_t p = 0; p < t.k % UNROLL; p++)
+		add_step(&t, sum, rows, vecs, adjoin, copies);
+	end(tile, sum, rows, vecs);
 }
 
 #define ROW_COUNTS_6(X)	 X(1) X(2) X(3) X(4) X(5) X(6)
@@ -249,8 +257,9 @@ static size_t cut(size_t count, size_t i, size_t n)
 struct block {
 	const struct gemm_part *part;
 	size_t x, width, p, k;
-	bool first, last; /* the first and last block of the sums */
-	float *panels;	  /* [width / COLUMNS, rounded up][k][COLUMNS] */
+	size_t ahead[MOST_ADJOINING]; /* shared among the first tiles of each row */
+	bool first, last;	      /* the first and last block of the sums */
+	float *panels;		      /* [width / COLUMNS, rounded up][k][COLUMNS] */
 };
 
 /* Packs the panels that no tile packs while reading. */
@@ -326,12 +335,15 @@ static void pack_band(const struct block *b, const size_t *y, size_t count, floa
 			memcpy(to + i * PACKED_STEP, from + y[i], (y[i + 1] - y[i]) * sizeof(*to));
 }
 
-/* Prefetches rows [first, end) of the S that follows a tile's. */
-static void prefetch_rows(const struct tile *t, size_t first, size_t end)
+/* Lists the lines of S in the next row of tiles, or in the same row of the next band. */
+static void plan_prefetch(struct block *b)
 {
-	for (size_t i = t->rows + first; i < t->rows + at_most(end, t->rows); i++)
-		for (size_t p = 0; p < t->k; p += LINE)
-			__builtin_prefetch(t->s + i * t->s_y + p, 0, 2);
+	const struct gemm_part *part = b->part;
+
+	for (size_t i = 0; i < b->k; i++)
+		b->ahead[i] = part->s_k != 1 ? i * part->s_k + (BAND + 1) * ROWS
+					     : (ROWS + i % ROWS) * part->s_y +
+						       at_most(i / ROWS * LINE, b->k - 1);
 }
 
 /* Computes rows [y, y + t->rows) of C; the caller has set the tile's S and its other members. */
@@ -339,7 +351,6 @@ static void run_row(const struct block *b, struct tile *t, size_t y)
 {
 	const struct gemm_part *part = b->part;
 	bool adjoin = t->s_k == 1, direct = y == 0 && part->v_x == 1 && !part->stored;
-	size_t share = pieces(t->rows, pieces(b->width, COLUMNS));
 
 	for (size_t j = 0; j < b->width; j += COLUMNS) {
 		size_t x = b->x + j;
@@ -348,17 +359,11 @@ static void run_row(const struct block *b, struct tile *t, size_t y)
 		t->columns = at_most(b->width - j, COLUMNS);
 		t->c = part->c + y * part->c_y + x * part->c_x;
 		t->bias = part->bias && b->last ? part->bias + (part->c_x == 1 ? x : y) : NULL;
-		t->v = t->panel;
-		t->v_k = COLUMNS;
-		if (direct && t->columns == COLUMNS) {
-			t->v = part->v + x + b->p * part->v_k;
-			t->v_k = part->v_k;
-		}
-		if (adjoin && b->width > COLUMNS)
-			prefetch_rows(t, j / COLUMNS * share, (j / COLUMNS + 1) * share);
+		t->v = direct ? part->v + x + b->p * part->v_k : NULL;
+		t->ahead = b->ahead + at_most(j / COLUMNS, UNROLL - 1) * (b->k / UNROLL);
 		if (t->columns <= WIDTH)
 			narrow[t->rows - 1][adjoin](t);
-		else if (t->v != t->panel && t->rows < part->y)
+		else if (direct && t->columns == COLUMNS)
 			copying[t->rows - 1][adjoin](t);
 		else
 			wide[t->rows - 1][adjoin](t);
@@ -375,6 +380,7 @@ static void run_band(const struct block *b, const size_t *y, size_t count)
 	struct tile t = { .k = b->k,
 			  .s_y = part->s_y,
 			  .s_k = turns || packs ? PACKED_ROWS : part->s_k,
+			  .v_k = part->v_k,
 			  .c_y = part->c_y,
 			  .c_x = part->c_x,
 			  .beta = b->first ? part->beta : 1,
@@ -386,6 +392,7 @@ static void run_band(const struct block *b, const size_t *y, size_t count)
 		const float *s = part->s + y[i] * part->s_y + b->p * part->s_k;
 
 		t.rows = y[i + 1] - y[i];
+		t.unpacked = s;
 		t.s = turns ? packed : packs ? packed + i * PACKED_STEP : s;
 		if (turns)
 			turn_panel(packed, PACKED_ROWS, s, part->s_y, t.rows, t.k);
@@ -428,6 +435,7 @@ void KERNEL(gemm)(const struct gemm_part *part)
 			b.k = cut(part->k, i + 1, count) - b.p;
 			b.first = i == 0;
 			b.last = i == count - 1;
+			plan_prefetch(&b);
 			run_block(&b);
 		}
 	}

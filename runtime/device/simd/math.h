@@ -41,10 +41,12 @@ static inline vec vec_abs(vec x)
 	return (vec)((vec_mask)x & 0x7fffffff);
 }
 
-/* Both return y if either operand is NaN. AVX2 would need two instructions for vec_pick. */
+/* Both return y if either operand is NaN. x86 would need two instructions for vec_pick. */
 static inline vec vec_max(vec x, vec y)
 {
-#if WIDTH == 8
+#if WIDTH == 16
+	return _mm512_max_ps(x, y);
+#elif WIDTH == 8
 	return _mm256_max_ps(x, y);
 #else
 	return vec_pick(x > y, x, y);
@@ -53,7 +55,9 @@ static inline vec vec_max(vec x, vec y)
 
 static inline vec vec_min(vec x, vec y)
 {
-#if WIDTH == 8
+#if WIDTH == 16
+	return _mm512_min_ps(x, y);
+#elif WIDTH == 8
 	return _mm256_min_ps(x, y);
 #else
 	return vec_pick(x < y, x, y);

@@ -68,6 +68,12 @@ INLINE uint32_t pick(bool yes, uint32_t a, uint32_t b)
 	return (a & mask) | (b & ~mask);
 }
 
+/* Fetches a line into the L2 cache. The address need not be valid. */
+INLINE void prefetch(const float *x)
+{
+	__builtin_prefetch(x, 0, 2);
+}
+
 typedef float vec __attribute__((vector_size(4 * WIDTH)));
 typedef float vec_anywhere __attribute__((vector_size(4 * WIDTH), aligned(4), may_alias));
 
@@ -179,6 +185,28 @@ INLINE vec vec_element(const float *row, size_t i)
 	return vec_all(vec_load(row + i / WIDTH * WIDTH)[i % WIDTH]);
 #else
 	return vec_all(row[i]);
+#endif
+}
+
+/*
+ * sum + x * vec_element(row, i), for tiles that use each element for several vectors. AVX-512 can
+ * broadcast within the multiplication, which saves an instruction but repeats the load. Doing so
+ * for every third element balances the two. Compilers would merge the loads, or spill registers.
+ */
+INLINE vec vec_add_product(vec sum, vec x, const float *row, size_t i)
+{
+#if WIDTH == 16 && !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
+	if (i % 3 == 1)
+		__asm__ volatile("vfmadd231ps %2%{1to16%}, %1, %0"
+				 : "+v"(sum)
+				 : "v"(x), "m"(row[i]));
+	else
+		__asm__ volatile("vfmadd231ps %2, %1, %0"
+				 : "+v"(sum)
+				 : "v"(x), "v"(vec_all(row[i])));
+	return sum;
+#else
+	return sum + x * vec_element(row, i);
 #endif
 }
 
