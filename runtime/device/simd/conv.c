@@ -260,31 +260,34 @@ INLINE void gradient_tile(const struct conv_gradient *s, size_t tap, size_t lane
 {
 	float *to = s->sum + tap * s->lanes + lane;
 	const float *turned = s->turned + lane;
-	size_t at[MOST_TAPS];
 	vec sum[TILE_TAPS * TILE_LANES];
 
 	UNROLLED (t, taps) {
-		at[t] = s->tap_at[tap + t];
 		UNROLLED (v, vecs) {
 			sum[t * vecs + v] = vec_load(to + t * s->lanes + v * WIDTH);
 		}
 	}
 	for (size_t group = 0; group < s->groups; group++) {
-		const float *copy = s->copy + s->group_at[group];
+		const float *at[MOST_TAPS];
 
-		for (size_t i = 0; i < LANES; i++, turned += s->lanes) {
+		UNROLLED (t, taps) {
+			at[t] = s->copy + s->group_at[group] + s->tap_at[tap + t];
+			__asm__("" : "+r"(at[t])); /* indexed addresses cost extra operations */
+		}
+		UNROLLED (i, LANES) {
 			vec x[TILE_LANES];
 
 			UNROLLED (v, vecs) {
 				x[v] = vec_load(turned + v * WIDTH);
 			}
 			UNROLLED (t, taps) {
-				vec y = vec_all(copy[at[t] + i]);
-
 				UNROLLED (v, vecs) {
-					sum[t * vecs + v] += y * x[v];
+					sum[t * vecs + v] =
+						vec_add_product(sum[t * vecs + v], x[v], at[t], i,
+								vecs == 1 || t % 3 == 1);
 				}
 			}
+			turned += s->lanes;
 		}
 	}
 	UNROLLED (t, taps) {

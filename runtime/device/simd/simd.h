@@ -188,15 +188,12 @@ INLINE vec vec_element(const float *row, size_t i)
 #endif
 }
 
-/*
- * sum + x * vec_element(row, i), for tiles that use each element for several vectors. AVX-512 can
- * broadcast within the multiplication, which saves an instruction but repeats the load. Doing so
- * for every third element balances the two. Compilers would merge the loads, or spill registers.
- */
-INLINE vec vec_add_product(vec sum, vec x, const float *row, size_t i)
+/* sum + x * vec_element(row, i). AVX-512 can broadcast `within` the multiplication, which saves an
+ * instruction but repeats the load for each x. A mixture is fastest, and compilers produce none. */
+INLINE vec vec_add_product(vec sum, vec x, const float *row, size_t i, bool within)
 {
 #if WIDTH == 16 && !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
-	if (i % 3 == 1)
+	if (within)
 		__asm__ volatile("vfmadd231ps %2%{1to16%}, %1, %0"
 				 : "+v"(sum)
 				 : "v"(x), "m"(row[i]));
@@ -206,6 +203,7 @@ INLINE vec vec_add_product(vec sum, vec x, const float *row, size_t i)
 				 : "v"(x), "v"(vec_all(row[i])));
 	return sum;
 #else
+	(void)within;
 	return sum + x * vec_element(row, i);
 #endif
 }

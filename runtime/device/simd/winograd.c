@@ -47,7 +47,7 @@ INLINE void sum_point(const float *weight, const float *x, size_t inputs, vec (*
 {
 	vec sum[CHANNELS][VECS] = { 0 };
 
-#pragma GCC unroll 2
+#pragma GCC unroll 4
 	for (size_t c = 0; c < inputs; c++, weight += BLOCK, x += LANES)
 		UNROLLED (k, CHANNELS)
 			UNROLLED (v, VECS)
