@@ -201,11 +201,14 @@ INLINE vec vec_add_product(vec sum, vec x, const float *row, size_t i, bool with
 		__asm__ volatile("vfmadd231ps %2, %1, %0"
 				 : "+v"(sum)
 				 : "v"(x), "v"(vec_all(row[i])));
-	return sum;
 #else
 	(void)within;
-	return sum + x * vec_element(row, i);
+	sum += x * vec_element(row, i);
 #endif
+#if WIDTH == 4 && defined(__x86_64__)
+	__asm__ volatile("" : "+x"(sum)); /* keeps unrolled steps in order, and so in registers */
+#endif
+	return sum;
 }
 
 /* Propagates NaN. */
