@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from ._attach.run import Keep as Keep
     from ._attach.run import Run as Run
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 __all__ = ["attach", "attach_arrays", "init_process_group"]
 _MODULES = {"Arrays": "arrays", "Keep": "run", "Run": "run", "Script": "pytorch"}
 
