@@ -1,7 +1,5 @@
 /* dstrain attach: watches a run from another terminal. */
 #include <math.h>
-#include <stdio.h>
-#include <string.h>
 
 #include "cmd/cli/live_view.h"
 #include "cmd/cli/output.h"
@@ -14,6 +12,7 @@
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/config/words.h"
 #include "lib/elastic/orphans.h"
 #include "lib/rundir/control_client.h"
 #include "lib/rundir/progress.h"
@@ -55,7 +54,7 @@ static int show_result(const struct json *result, const struct flags *flags, boo
 /* Reports a run that ended without sending us its result. */
 static int show_end(const struct run *run, const struct flags *flags)
 {
-	if (strcmp(run_state(run), "killed") == 0) {
+	if (run_is(run, "killed")) {
 		SCOPED_FREE char *remedy = run_remedy(run);
 
 		log_error("the orchestrator of '%s' was killed; %s", run->dir, remedy);
@@ -100,25 +99,22 @@ static int attach_follow(struct run *run, const struct flags *flags, struct erro
 /* Starts another orchestrator in the background, if the workers of the last one may wait for it. */
 static void revive(struct run *run)
 {
-	char program[] = "/proc/self/exe", command[] = "resume", detach[] = "--detach",
-	     notify[] = "--notify", alert[] = "--alert", after[64];
-	char *argv[10] = { program, command, detach, run->dir, after }, **next = &argv[5];
+	SCOPED(opt_texts_release) struct opt_texts words = { 0 };
 	SCOPED(terms_release) struct terms terms = { 0 };
 
-	if (run->live || strcmp(run_state(run), "killed") != 0 || !orphans_may_wait(run->dir) ||
+	if (run->live || !run_is(run, "killed") || !orphans_may_wait(run->dir) ||
 	    !terms_read(&terms, run->dir) || terms.orphans_s == 0)
 		return;
 	log_info("the orchestrator of '%s' was killed, but the workers are still running; starting "
 		 "a new orchestrator",
 		 run->dir);
-	snprintf(after, sizeof(after), "--alert-after=%gs", terms.alert_s);
-	if (terms.notify) {
-		*next++ = notify;
-		*next++ = terms.notify;
-	}
-	next[0] = terms.alert ? alert : NULL;
-	next[1] = terms.alert;
-	detach_start(argv);
+	words_add(&words, "/proc/self/exe");
+	words_add_flag(&words, "resume", run->dir);
+	words_add(&words, "--detach");
+	words_add(&words, "--alert-after=%gs", terms.alert_s);
+	words_add_flag(&words, "--notify", terms.notify);
+	words_add_flag(&words, "--alert", terms.alert);
+	detach_start(words.values);
 	run_refresh(run);
 }
 

@@ -7,7 +7,6 @@
 #include "cmd/commands.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/config/setting.h"
 #include "runtime/job/job.h"
 
 static const char *const shells[] = { "bash", "zsh", "fish", NULL };

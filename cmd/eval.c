@@ -120,15 +120,14 @@ static void eval_print_text(const struct json *json)
 static bool read_recipe_inputs(struct inputs *out, char **array, const char *recipe, bool recorded,
 			       const struct job_flags *flags)
 {
+	SCOPED(job_load_release)
 	struct job_load load = { .trained = true, .recorded = recorded, .alone = true };
 	bool valid = job_load(&load, recipe, flags) == 0;
-	bool selects = valid && load.job.params.best != BEST_NONE;
 
 	if (valid && out && job_record_collect(out, &load, IGNORE_ERROR) < 0)
 		inputs_release(out);
 	*array = valid ? npy_array_name(&load.job.data, DATA_TEST, NULL) : NULL;
-	job_load_release(&load);
-	return selects;
+	return valid && load.job.params.best != BEST_NONE;
 }
 
 /* True if `now` evaluates on the samples that the run evaluated on. `was` and `is` are the test

@@ -23,7 +23,6 @@
 #include "lib/rundir/rundir.h"
 #include "lib/rundir/runs.h"
 #include "lib/system/file.h"
-#include "lib/system/log.h"
 #include "lib/system/stop.h"
 
 enum { READ_BYTES = 1 << 16, LOOK_MS = 500 };

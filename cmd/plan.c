@@ -5,7 +5,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cmd/cli/cmd.h"
 #include "cmd/cli/job_flags.h"
 #include "cmd/cli/layout_text.h"
 #include "cmd/cli/output.h"
@@ -77,17 +76,16 @@ static void print_layout(const struct json *layout, const struct plan_env *env)
 	printf("\nchosen: %s\n", buf_text(&out));
 }
 
-static void print_layout_json(const struct json *layout, const struct plan_env *env)
+/* Returns the members that begin every JSON result. Caller frees. */
+static struct json *result_new(const struct rank_plan *network)
 {
-	struct json *result = json_object_new(), *ranks = json_array_new();
+	struct json *result = json_object_new(), *ranks;
 
-	for (int rank = 0; rank < env->world; rank++)
-		json_add_text(ranks, NULL, env->links->names[env->host_of[rank]]);
-	json_add_count(result, "world", (uint64_t)env->world);
-	json_add(result, "ranks", ranks);
-	json_add(result, "layout", json_clone(layout));
-	output_json(result);
-	json_free(result);
+	json_add_count(result, "world", (uint64_t)network->world);
+	ranks = json_add_array(result, "ranks");
+	for (int rank = 0; rank < network->world; rank++)
+		json_add_text(ranks, NULL, network->links.names[network->host_of[rank]]);
+	return result;
 }
 
 /* Like a run, it cuts a given number of stages without timing this machine. */
@@ -106,34 +104,6 @@ static struct json *plan_and_time(struct mesh_request *request, size_t ranks_her
 	}
 	request->ranks_here = ranks_here;
 	return mesh_layout_plan(request, err);
-}
-
-/* For a recipe with the section `parallel`: plans and prints the layout for the ranks and links of
- * `env`, and returns the exit status. If the links have no speeds, it times this machine as a host
- * of `ranks_here` ranks. */
-static int plan_stages(struct job_load *load, const struct plan_env *env, size_t ranks_here,
-		       bool as_json)
-{
-	struct mesh_request request = { .load = load,
-					.links = env->links,
-					.host_of = env->host_of,
-					.world = (size_t)env->world,
-					.faults = &load->job.fault,
-					.search_s = env->search_s };
-	SCOPED_JSON struct json *layout = NULL;
-	struct error err;
-
-	if (job_load_fits(load, request.world, &err) == 0)
-		layout = plan_and_time(&request, ranks_here, &err);
-	if (!layout) {
-		job_load_report(load);
-		return output_failure(EXIT_USAGE, &err);
-	}
-	if (as_json)
-		print_layout_json(layout, env);
-	else
-		print_layout(layout, env);
-	return EXIT_DONE;
 }
 
 static const struct plan_flags *flags_of(const struct query *query)
@@ -325,16 +295,11 @@ static struct json *codec_json(const struct query *query)
 
 static void plan_print_json(const struct query *query)
 {
-	struct json *result = json_object_new(), *ranks = json_array_new();
+	SCOPED_JSON struct json *result = result_new(&query->network);
 	struct json *candidates = json_array_new();
 
-	for (int rank = 0; rank < query->network.world; rank++)
-		json_add_text(ranks, NULL,
-			      query->network.links.names[query->network.host_of[rank]]);
 	for (size_t i = 0; i < query->survey.list.count; i++)
 		json_add(candidates, NULL, plan_json(&query->survey.list.plans[i]));
-	json_add_count(result, "world", (uint64_t)query->network.world);
-	json_add(result, "ranks", ranks);
 	json_add_real(result, "bytes", query->workload.plan.bytes);
 	json_add_real(result, "compute_s", query->survey.list.plans[0].compute_s);
 	json_add_count(result, "consensus_period", (uint64_t)query->workload.plan.consensus_period);
@@ -350,7 +315,6 @@ static void plan_print_json(const struct query *query)
 		json_add(result, "aggregation", aggregation_json(&query->survey.aggregation));
 	report_of(query)->add_json(result, query);
 	output_json(result);
-	json_free(result);
 }
 
 /* Exit status. */
@@ -388,17 +352,38 @@ static int make_plan(struct query *query)
 	return planning_survey(&query->survey, &query->workload, query->rank_s);
 }
 
+/* For a recipe with the section `parallel`. If the links have no speeds, it times this machine. */
 static int plan_layout(struct query *query)
 {
 	const struct plan_flags *flags = flags_of(query);
+	struct mesh_request request = { .load = &query->load,
+					.links = &query->network.links,
+					.host_of = query->network.host_of,
+					.world = (size_t)query->network.world,
+					.faults = &query->load.job.fault,
+					.search_s = flags->search_s };
+	SCOPED_JSON struct json *result = result_new(&query->network);
+	struct json *layout = NULL;
+	struct error err;
 
-	if (flags->bytes == 0 && flags->compute_s == 0)
-		return plan_stages(&query->load, &query->workload.plan, query->slots[0],
-				   flags->common.json);
-	return output_misuse(
-		"%s cannot be used with parallel.stages or parallel.tensor; the recipe gives the "
-		"model's size, and the links file may give the speed of each host",
-		flags->bytes ? "--bytes" : "--compute");
+	if (flags->bytes > 0 || flags->compute_s > 0)
+		return output_misuse(
+			"%s cannot be used with parallel.stages or parallel.tensor; the recipe "
+			"gives the "
+			"model's size, and the links file may give the speed of each host",
+			flags->bytes ? "--bytes" : "--compute");
+	if (job_load_fits(&query->load, request.world, &err) == 0)
+		layout = plan_and_time(&request, query->slots[0], &err);
+	if (!layout) {
+		job_load_report(&query->load);
+		return output_failure(EXIT_USAGE, &err);
+	}
+	json_add(result, "layout", layout);
+	if (flags->common.json)
+		output_json(result);
+	else
+		print_layout(layout, &query->workload.plan);
+	return EXIT_DONE;
 }
 
 /* True if the recipe has bsp, which would not follow the best plan, and allows any plan. */

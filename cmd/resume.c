@@ -378,12 +378,10 @@ static char *resume_hosts(const struct train *train)
 	const char *name = pooled ? RUNDIR_POOL : RUNDIR_HOSTS;
 	struct error ignored; /* train_hosts reports it */
 	char *allocated = NULL;
-	struct hosts before;
+	SCOPED(hosts_release) struct hosts before = { 0 };
 
-	if (!train->flags->job.hosts && run_file_hosts(&before, dir, name, &ignored) == 0) {
+	if (!train->flags->job.hosts && run_file_hosts(&before, dir, name, &ignored) == 0)
 		allocated = allocation_hosts(&before, false);
-		hosts_release(&before);
-	}
 	return allocated ? allocated : path_join(dir, name);
 }
 

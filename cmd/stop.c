@@ -77,11 +77,10 @@ static int report_end(const struct run *run, const struct stop_flags *flags, boo
 static void show_saving(const struct json *saving)
 {
 	double bytes = json_get_real(saving, "bytes", 0), total = json_get_real(saving, "total", 0);
-	SCOPED_FREE char *text = NULL;
+	SCOPED_FREE char *text = xasprintf("saving: %s %s%s", units_show_bytes(bytes).text,
+					   total > 0 ? "of " : "so far",
+					   total > 0 ? units_show_bytes(total).text : "");
 
-	text = xasprintf("saving: %s %s%s", units_show_bytes(bytes).text,
-			 total > 0 ? "of " : "so far",
-			 total > 0 ? units_show_bytes(total).text : "");
 	log_status(total > 0 ? bytes / total : 0, bytes > 0 ? text : "");
 }
 

@@ -43,13 +43,6 @@ static void add_model_commands(struct buf *out, const struct json *result,
 		add_command(out, "export", dir, " --format transformers -o tuned");
 }
 
-static bool is_personalised(const struct settings *recipe)
-{
-	const struct setting *only = settings_find(recipe, "sync.only");
-
-	return only && only->count && only->values[0][0];
-}
-
 void next_commands_print(const struct json *result, const char *reported)
 {
 	SCOPED(settings_release) struct settings recipe = { 0 };
@@ -57,7 +50,8 @@ void next_commands_print(const struct json *result, const char *reported)
 
 	/* Only its own script can run the model of a command. Personalised models need --host. */
 	if (!json_get(result, "command") && json_get_count(result, "parameters", 1) &&
-	    run_file_recipe(&recipe, json_get_text(result, "run_dir")) && !is_personalised(&recipe))
+	    run_file_recipe(&recipe, json_get_text(result, "run_dir")) &&
+	    !recipe_first(&recipe, "sync.only"))
 		add_model_commands(&out, result, &recipe);
 	add_command(&out, "report", reported, "");
 	printf("\n%s", buf_text(&out));

@@ -131,18 +131,15 @@ static double chance_loss(const struct json *classes)
 static const char *find_remedy(const struct json *result, double majority)
 {
 	SCOPED(settings_release) struct settings recipe = { 0 };
-	const struct setting *texts;
 	double rate;
 	bool adam;
 
 	run_file_recipe(&recipe, json_get_text(result, "run_dir"));
-	texts = settings_find(&recipe, "data.text");
 	adam = recipe_is(&recipe, "train.optimizer.name", "adamw");
 	rate = recipe_real(&recipe, "train.optimizer.lr", NAN);
 	if (!settings_has(&recipe, "model.preset") && !settings_has(&recipe, "model.layers"))
 		return NULL;
-	if (texts && texts->count && texts->values[0][0] &&
-	    recipe_real(&recipe, "data.ngrams", 0) == 0)
+	if (recipe_first(&recipe, "data.text") && recipe_real(&recipe, "data.ngrams", 0) == 0)
 		return "if few words recur, try --set data.ngrams=4";
 	if (majority >= IMBALANCED && recipe_is(&recipe, "train.class_weights", "none"))
 		return "try --set train.class_weights=balanced, and compare recall";

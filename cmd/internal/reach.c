@@ -53,14 +53,13 @@ add_finding(struct json *findings, enum finding_level level, const char *fix, co
 
 static void report_ignored(struct json *findings, enum gpu_library library)
 {
-	struct gpu_libraries found = gpu_libraries_find(library);
+	SCOPED(gpu_libraries_release) struct gpu_libraries found = gpu_libraries_find(library);
 
 	if (found.ignored)
 		add_finding(findings, FINDING_WARNING,
 			    "restrict the permissions, or add its directory to LD_LIBRARY_PATH if "
 			    "you trust it",
 			    "%s", found.ignored);
-	gpu_libraries_release(&found);
 }
 
 static bool report_self_test(struct json *findings, size_t number)
@@ -132,7 +131,7 @@ static void report_nccl_sum(struct json *findings, size_t count)
  * with "level" (enum finding_level), "text" and "fix". */
 static struct json *reach_gpus(const struct json *request)
 {
-	struct json *reply = json_object_new(), *findings = json_array_new();
+	struct json *reply = json_object_new(), *findings = json_add_array(reply, "findings");
 	bool passed = true;
 	struct error why;
 	const struct gpu_list *list = gpu_probe_list(&why);
@@ -155,7 +154,6 @@ static struct json *reach_gpus(const struct json *request)
 	if (list->count > 1 && passed && gpu_ring_is_enabled() && gpu_ring_version() > 0)
 		report_nccl_sum(findings, list->count);
 	json_add_count(reply, "gpus", list->count);
-	json_add(reply, "findings", findings);
 	return reply;
 }
 

@@ -196,21 +196,14 @@ void network_outline(struct rank_plan *out, const struct network_env *env)
 	}
 }
 
-/* Selects the hosts of --hosts, in their order, from the links file. */
-static int select_hosts(struct links *links, size_t **slots, const struct job_flags *flags,
-			struct error *err)
+/* Keeps only these hosts, in their order. */
+static int select_hosts(struct links *links, const struct hosts *hosts, struct error *err)
 {
-	SCOPED(hosts_release) struct hosts hosts = { 0 };
 	struct links all = *links;
 
-	if (network_flags_hosts(&hosts, flags->hosts, err) < 0)
+	if (network_flags_select(links, &all, hosts, err) < 0)
 		return -1;
-	if (network_flags_select(links, &all, &hosts, err) < 0)
-		return error_prefix(err, "%s", flags->links);
 	links_release(&all);
-	*slots = xrealloc(*slots, hosts.count, sizeof(size_t));
-	for (size_t i = 0; i < hosts.count; i++)
-		(*slots)[i] = hosts.entries[i].slots;
 	return 0;
 }
 
@@ -220,23 +213,16 @@ void network_log_reuse(double age_s)
 		 units_show_seconds(age_s).text);
 }
 
-static int read_probed(struct rank_plan *out, size_t **slots, const char *spec, struct error *err)
+static int read_probed(struct links *out, const struct hosts *hosts, struct error *err)
 {
-	SCOPED(hosts_release) struct hosts hosts = { 0 };
 	double age_s = -1;
 
-	if (spec && network_flags_hosts(&hosts, spec, err) < 0)
-		return -1;
-	if (hosts.count > 1)
-		age_s = links_cache_load(&out->links, &hosts, LINKS_CACHE_LIFETIME_S, LINKS_PROBED);
+	if (hosts->count > 1)
+		age_s = links_cache_load(out, hosts, LINKS_CACHE_LIFETIME_S, LINKS_PROBED);
 	if (age_s < 0)
 		return error_set(err, "no network given; measure it with `dstrain probe --save "
 				      "links.json`, and plan with --links links.json");
 	network_log_reuse(age_s);
-	*slots = xcalloc(hosts.count, sizeof(size_t));
-	for (size_t i = 0; i < hosts.count; i++)
-		(*slots)[i] = hosts.entries[i].slots;
-	out->host_of = rank_plan_spread(*slots, hosts.count, &out->world);
 	return 0;
 }
 
@@ -245,24 +231,25 @@ int network_from_flags(struct rank_plan *out, size_t **slots, const struct job_f
 {
 	struct links *links = &out->links;
 	SCOPED(links_script_release) struct links_script script = { 0 };
-	int status;
+	SCOPED(hosts_release) struct hosts hosts = { 0 };
 
-	if (!flags->links)
-		return rtt ? error_set(err, "--rtt needs --links")
-			   : read_probed(out, slots, flags->hosts, err);
-	status = network_flags_classes(links, &script, flags->links, rtt, err);
-	if (status == 0) {
-		*slots = xcalloc(links->hosts, sizeof(size_t));
-		for (size_t h = 0; h < links->hosts; h++)
-			(*slots)[h] = script.slots ? script.slots[h] : 1;
+	if (rtt && !flags->links)
+		return error_set(err, "--rtt needs --links");
+	if ((flags->links && network_flags_classes(links, &script, flags->links, rtt, err) < 0) ||
+	    (flags->hosts && network_flags_hosts(&hosts, flags->hosts, err) < 0) ||
+	    (!flags->links && read_probed(links, &hosts, err) < 0))
+		return -1;
+	if ((flags->links && flags->hosts && select_hosts(links, &hosts, err) < 0) ||
+	    (script.table && links_check_rated(links, err) < 0))
+		return error_prefix(err, "%s", flags->links);
+	*slots = xcalloc(links->hosts, sizeof(size_t));
+	for (size_t h = 0; h < links->hosts; h++)
 		if (flags->hosts)
-			status = select_hosts(links, slots, flags, err);
-	}
-	if (status == 0 && script.table && links_check_rated(links, err) < 0)
-		status = error_prefix(err, "%s", flags->links);
-	if (status == 0)
-		out->host_of = rank_plan_spread(*slots, links->hosts, &out->world);
-	return status;
+			(*slots)[h] = hosts.entries[h].slots;
+		else
+			(*slots)[h] = script.slots ? script.slots[h] : 1;
+	out->host_of = rank_plan_spread(*slots, links->hosts, &out->world);
+	return 0;
 }
 
 /* Compute times are for an equal share of the batch, and so only for the same hosts. */

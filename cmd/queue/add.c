@@ -93,7 +93,8 @@ static void add_hosts(struct adding *adding, const struct hosts *hosts)
 static void add_place(struct adding *adding)
 {
 	struct buf *environment = &adding->files[ENVIRONMENT].content;
-	char *here = path_absolute("."), *end = strrchr(here, '/');
+	SCOPED_FREE char *here = path_absolute(".");
+	char *end = strrchr(here, '/');
 	SCOPED_FREE char *program = spawn_own_path();
 	SCOPED_JSON struct json *limits = process_limits_of(0);
 
@@ -105,7 +106,6 @@ static void add_place(struct adding *adding)
 	if (end && end > here && strcmp(end, "/.") == 0)
 		*end = '\0';
 	json_add_text(adding->facts, "directory", here);
-	free(here);
 	if (adding->flags->train.notify)
 		json_add_text(adding->facts, "notify", adding->flags->train.notify);
 }
@@ -344,9 +344,7 @@ static int check_program(const char *program, struct error *err)
 /* "eval.sh", or "python3 train.py". Caller frees. */
 static char *name_command(const char *program, const char *next)
 {
-	const char *slash = strrchr(program, '/');
-
-	program = slash && slash[1] ? slash + 1 : program;
+	program = path_base(program);
 	return *next && *next != '-' && strlen(next) < NAME && !strpbrk(next, "\n\t")
 		       ? xasprintf("%s %s", program, next)
 		       : xstrdup(program);

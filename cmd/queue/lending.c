@@ -137,19 +137,8 @@ static void end_replaced(struct job_queue *queue, const struct json *event, stru
 	json_add(events, NULL, end);
 }
 
-/* A name as `reclaim` prints it keeps the settings of its last loan. */
-static struct json *repeated_event(const struct queue_loan *loan)
-{
-	static const char *const keys[] = { "host", "machine", "gpus", "settings" };
-	struct json *event = journal_event("lend", 0);
-
-	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
-		json_add_text(event, keys[i], json_get_text(loan->facts, keys[i]));
-	json_add_count(event, "slots", loan->slots);
-	return event;
-}
-
-/* Checks all hosts before it writes any event. Requires the journal's lock. */
+/* Checks all hosts before it writes any event. A name as `reclaim` prints it keeps the settings of
+ * its last loan. Requires the journal's lock. */
 static int lend_hosts(struct job_queue *queue, const struct hosts *hosts, const char *spec,
 		      struct error *err)
 {
@@ -160,9 +149,10 @@ static int lend_hosts(struct job_queue *queue, const struct hosts *hosts, const 
 		const struct queue_loan *loan = queue_loan_find(queue, hosts->entries[i].name);
 		SCOPED_FREE char *name = xasprintf(",%s,", hosts->entries[i].name);
 		SCOPED_JSON struct json *event = loan && strstr(names, name)
-							 ? repeated_event(loan)
+							 ? json_clone(loan->facts)
 							 : lend_event(&hosts->entries[i]);
 
+		json_add_real(event, "at", clock_wall());
 		end_replaced(queue, event, events);
 		if (check_loan(queue, event, err) < 0) {
 			error_prefix(err, "cannot lend '%s'", hosts->entries[i].name);

@@ -4,7 +4,6 @@
 
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <time.h>
 
 #include "cmd/cli/cmd.h"
@@ -273,7 +272,7 @@ static void add_loan(struct json *json, struct table *table, const struct job_qu
 	table_add_pair(table, loan->name, "%s", json_get_text(json, "state"));
 	table_add(table, "%zu of %zu", used, loan->slots);
 	table_add(table, "%.2f", priced->cost);
-	table_add(table, "%s", json_get_text(json, "effect"));
+	table_add(table, "%s", buf_text(&effect));
 }
 
 static void add_loans(struct json *list, struct table *table, const struct job_queue *queue)

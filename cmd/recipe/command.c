@@ -18,6 +18,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/base/units.h"
 #include "lib/config/opt.h"
 #include "lib/system/file.h"
 
@@ -258,14 +259,12 @@ void command_default_hosts(struct settings *recipe)
 {
 	const struct setting *command = settings_find(recipe, "model.command");
 	struct launcher launcher = { 0 };
-	char hosts[32];
 
 	if (command && !settings_has(recipe, "hosts"))
 		launcher = launcher_find(command->values, command->count);
-	if (!launcher.supported || !launcher.processes)
-		return;
-	snprintf(hosts, sizeof(hosts), "local:%lu", launcher.processes);
-	settings_set(recipe, "hosts", hosts, command->place);
+	if (launcher.supported && launcher.processes)
+		settings_set(recipe, "hosts", units_format("local:%lu", launcher.processes).text,
+			     command->place);
 }
 
 /* Adds the start of a command line with the job's recipe and settings, up to "--". */

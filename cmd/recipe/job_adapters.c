@@ -9,9 +9,9 @@
 #include "cmd/recipe/loaded_job.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
-#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/pretrained.h"
+#include "lib/config/words.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -64,7 +64,6 @@ void job_adapters_settle(struct job_load *load, const struct dataset *data)
 		return;
 	for (size_t i = 0; i < json_size(ends); i++) {
 		size_t token = json_count(json_at(ends, i), 0);
-		SCOPED_FREE char *id = xasprintf("%zu", token);
 
 		if (job_lora_has_token(&lora, token) || !job_base_has_twin(job, model, token))
 			continue;
@@ -75,7 +74,7 @@ void job_adapters_settle(struct job_load *load, const struct dataset *data)
 		log_info("also training the embedding of the end token '%s', which the pretrained "
 			 "model has not learned (" KEY ")",
 			 data->words[token]);
-		opt_texts_add(&chosen, id);
+		words_add(&chosen, "%zu", token);
 	}
 	model_free(model);
 	if (chooses)
@@ -123,6 +122,7 @@ static const char *changed_lora_key(const struct job *before, const struct job *
 
 int job_load_check_adapters(struct job_load *load, const char *run, struct error *err)
 {
+	SCOPED(job_load_release)
 	struct job_load before = { .trained = true, .recorded = true, .alone = true };
 	const struct job_flags none = { 0 };
 	const char *key = NULL;
@@ -140,7 +140,6 @@ int job_load_check_adapters(struct job_load *load, const char *run, struct error
 			log_warn("model.base differs from the setting that the adapters were "
 				 "trained with, so the model's outputs will differ slightly");
 	}
-	job_load_release(&before);
 	if (key)
 		return error_set(err,
 				 "model.lora.%s cannot be changed for an existing run, because its "

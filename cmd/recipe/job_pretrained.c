@@ -27,14 +27,6 @@ enum { DEFAULT_CONTEXT = 1024 };
 
 static const struct location derived = { .file = "model.pretrained" };
 
-/* Returns NULL if the setting is missing or empty. */
-static const char *value_of(const struct settings *settings, const char *key)
-{
-	const struct setting *setting = settings_find(settings, key);
-
-	return setting && setting->count && setting->values[0][0] ? setting->values[0] : NULL;
-}
-
 static void set_count(struct settings *settings, const char *key, unsigned long long count)
 {
 	recipe_set_text(settings, key, units_format("%llu", count).text, derived);
@@ -132,8 +124,9 @@ static int merge_config(struct settings *given, const struct settings *config, s
 /* Keeps a tokenizer that the user has chosen. Token files need none. */
 static int set_tokenizer(struct settings *given, const char *folder, struct error *err)
 {
-	const char *name = value_of(given, "data.format"), *own = value_of(given, "data.tokenizer");
-	const char *previous = value_of(given, "model.pretrained_folder");
+	const char *name = recipe_first(given, "data.format"),
+		   *own = recipe_first(given, "data.tokenizer");
+	const char *previous = recipe_first(given, "model.pretrained_folder");
 	const struct entry *format = name ? registry_find(&data_formats, name) : NULL;
 	SCOPED_FREE char *path = path_join(folder, MODEL_FOLDER_TOKENIZER);
 	SCOPED_FREE char *replaced =
@@ -189,8 +182,8 @@ static int describe_model(struct settings *given, const struct hub_model *model,
  * contain now. */
 static bool find_recorded(struct hub_model *out, const struct job_load *load)
 {
-	const char *folder = value_of(&load->given, "model.pretrained_folder");
-	const char *commit = value_of(&load->given, "model.pretrained_commit");
+	const char *folder = recipe_first(&load->given, "model.pretrained_folder");
+	const char *commit = recipe_first(&load->given, "model.pretrained_commit");
 	SCOPED(opt_texts_release) struct opt_texts weights = { 0 };
 
 	if (!load->recorded || job_record_is_set(load, "model.pretrained") || !folder ||
@@ -205,7 +198,8 @@ static int find_model(struct hub_model *out, struct job_load *load, struct error
 {
 	struct setting *setting = settings_find(&load->given, "model.pretrained");
 	struct hub_request request = { .name = setting->values[0],
-				       .commit = value_of(&load->given, "model.pretrained_commit"),
+				       .commit = recipe_first(&load->given,
+							      "model.pretrained_commit"),
 				       .token = hub_take_token(),
 				       .offline = load->alone,
 				       .check = check_config };
@@ -242,7 +236,7 @@ static int refuse_orphans(struct job_load *load)
 					    "model.pretrained_weights" };
 
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
-		if (value_of(&load->given, keys[i])) {
+		if (recipe_first(&load->given, keys[i])) {
 			problems_add(&load->problems, settings_find(&load->given, keys[i])->place,
 				     "%s: requires model.pretrained", keys[i]);
 			return -1;
@@ -261,12 +255,12 @@ int job_pretrained_expand(struct job_load *load)
 	if (settings_has(given, "model.script") || settings_has(given, "model.command") ||
 	    settings_has(given, "launch"))
 		return 0; /* job_read refuses the key */
-	if (!value_of(given, "model.pretrained"))
+	if (!recipe_first(given, "model.pretrained"))
 		return refuse_orphans(load);
 	job_expand(given);
 	place = settings_find(given, "model.pretrained")->value_location;
 	status = find_model(&model, load, &err);
-	if (status < 0 && load->alone && value_of(given, "model.pretrained_weights"))
+	if (status < 0 && load->alone && recipe_first(given, "model.pretrained_weights"))
 		return 0; /* the recipe is complete, and its files need not exist */
 	if (status == 0)
 		status = describe_model(given, &model, &err);

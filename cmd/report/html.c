@@ -5,6 +5,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/system/digest.h"
 
 void html_text(struct buf *out, const char *text)
@@ -81,13 +82,11 @@ void template_print(struct template *template, struct buf *out)
 	const char *text = page_template, *open;
 
 	while ((open = strstr(text, "{{"))) {
-		struct buf name = { 0 };
+		SCOPED_FREE char *name = xstrndup(open + 2, strcspn(open + 2, "}"));
 
 		buf_add(out, text, (size_t)(open - text));
-		buf_add(&name, open + 2, strcspn(open + 2, "}"));
-		print_field(template, buf_text(&name), out);
-		text = open + 2 + name.length + 2;
-		buf_release(&name);
+		print_field(template, name, out);
+		text = open + 2 + strlen(name) + 2;
 	}
 	buf_add(out, text, strlen(text));
 	for (size_t i = 0; i < ARRAY_SIZE(template->parts); i++)

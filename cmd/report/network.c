@@ -27,7 +27,6 @@
 #include "runtime/sync/regroup/ds_schedule.h"
 
 enum { HOSTS_SHOWN = 64, CANDIDATES_SHOWN = 8 };
-
 enum { PHASES_SHOWN = 8, RANKS_SHOWN = 256 };
 
 /* A host or a rack, with both directions of its link. */

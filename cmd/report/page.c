@@ -2,7 +2,6 @@
 #include "cmd/report/page.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cmd/cli/layout_text.h"
@@ -275,7 +274,7 @@ static void print_several(const struct page *page, struct headline (*figures)[FI
 
 static void print_results(const struct page *page, struct buf *out)
 {
-	struct headline(*figures)[FIGURES] = xcalloc(page->count, sizeof(*figures));
+	SCOPED_FREE struct headline(*figures)[FIGURES] = xcalloc(page->count, sizeof(*figures));
 
 	for (size_t i = 0; i < page->count; i++)
 		subject_figures(&page->subjects[i], figures[i]);
@@ -283,7 +282,6 @@ static void print_results(const struct page *page, struct buf *out)
 		print_one(figures[0], out);
 	else
 		print_several(page, figures, out);
-	free(figures);
 }
 
 void page_print(const struct page *page, struct buf *out)

@@ -97,7 +97,7 @@ static int find_state(struct sweep_run *run, struct error *err)
 		return -1;
 	if (found.live)
 		return error_set(err, "'%s' is in use by another dstrain process", run->dir);
-	if (strcmp(run_state(&found), "done") == 0)
+	if (run_is(&found, "done"))
 		run->state = SWEEP_DONE;
 	else if (rundir_check_resumable(run->dir, IGNORE_ERROR) == 0)
 		run->state = SWEEP_BEGUN;
@@ -195,20 +195,15 @@ static int settle(struct sweep_run *run, struct job_load *load, const struct tra
 void sweep_run_assign(struct sweep_run *run, const struct settings *grid, size_t i)
 {
 	run->name = grid_name(grid, i);
-	for (size_t k = 0; k < grid->count; k++) {
-		SCOPED_FREE char *assignment =
-			xasprintf("%s=%s", grid->entries[k].key, grid_value(grid, k, i));
-
-		opt_texts_add(&run->set, assignment);
-	}
+	for (size_t k = 0; k < grid->count; k++)
+		words_add(&run->set, "%s=%s", grid->entries[k].key, grid_value(grid, k, i));
 }
 
 bool sweep_run_is_done(const struct sweep_run *run)
 {
 	SCOPED(run_release) struct run found = { 0 };
 
-	return run_find(&found, run->dir, IGNORE_ERROR) == 0 &&
-	       strcmp(run_state(&found), "done") == 0;
+	return run_find(&found, run->dir, IGNORE_ERROR) == 0 && run_is(&found, "done");
 }
 
 int sweep_run_open(struct sweep_run *run, const struct settings *grid, size_t i,

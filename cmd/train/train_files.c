@@ -11,7 +11,6 @@
 #include "cmd/train/train_environment.h"
 #include "cmd/train/train_inputs.h"
 #include "cmd/train/train_snapshot.h"
-#include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"

@@ -468,7 +468,6 @@ int coordinator_main(void)
 	};
 	coordinator.hooks = (struct supervise_elastic){ .lost = ignore_loss,
 							.owned = yield_host,
-
 							.arg = &coordinator };
 	coordinator.train = (struct train){ .flags = &coordinator.flags,
 					    .load = &coordinator.load,

@@ -19,6 +19,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/config/words.h"
 #include "lib/elastic/owners.h"
 #include "lib/provision/backup/backup.h"
 #include "lib/provision/connection/agent.h"
@@ -337,14 +338,6 @@ static void disconnect_hosts(struct handover *handover)
 	json_free(TAKE(handover->invitation));
 }
 
-static void select_checkpoint(struct mirror *mirror, uint64_t step)
-{
-	char name[64];
-
-	snprintf(name, sizeof(name), RUNDIR_CHECKPOINTS "/step-%" PRIu64, step);
-	opt_texts_add(&mirror->patterns, name);
-}
-
 /* Sends the run directory, and commits once this machine has recorded where the run is. */
 static int transfer(struct handover *handover, struct error *err)
 {
@@ -368,8 +361,8 @@ static int transfer(struct handover *handover, struct error *err)
 	metrics_close(TAKE(train->metrics), NULL);
 	run_file_remove(mirror.root, RUNDIR_ENDING);
 	mirror_select(&mirror, MIRROR_DEFINITION | MIRROR_RESULTS);
-	select_checkpoint(&mirror, train->restore.step);
-	select_checkpoint(&mirror, train->restore.best.step);
+	words_add(&mirror.patterns, RUNDIR_CHECKPOINTS "/step-%" PRIu64, train->restore.step);
+	words_add(&mirror.patterns, RUNDIR_CHECKPOINTS "/step-%" PRIu64, train->restore.best.step);
 	status = mirror_send(&mirror, err);
 	mirror_unpin(&mirror);
 	if (status < 0 || output_receive(&mirror.stream, err) < 0)

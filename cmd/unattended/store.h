@@ -15,9 +15,8 @@ struct rundir;
 #define STORE_VARIABLE "DSTRAIN_STORE"	  /* the path of the store that an agent serves */
 #define STORE_PROGRAM  ".dstrain-program" /* a link to the executable that wrote the store */
 #define STORE_NAME     ".dstrain-name"	  /* has the name of the run */
-#define STORE_SECOND                                                                 \
-	".dstrain-second" /* JSON: the work that the second host has, or a `problem` \
-			   */
+/* JSON: the work that the second host has, or a `problem`. */
+#define STORE_SECOND ".dstrain-second"
 
 #define STORE_STALL_S 60.0 /* longest silence of a transfer */
 

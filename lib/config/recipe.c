@@ -70,6 +70,13 @@ const char *recipe_value(const struct settings *recipe, const char *key, const c
 	return setting && setting->count == 1 ? setting->values[0] : fallback;
 }
 
+const char *recipe_first(const struct settings *recipe, const char *key)
+{
+	const struct setting *setting = settings_find(recipe, key);
+
+	return setting && setting->count && setting->values[0][0] ? setting->values[0] : NULL;
+}
+
 bool recipe_is(const struct settings *recipe, const char *key, const char *value)
 {
 	const char *own = recipe_value(recipe, key, NULL);

@@ -28,6 +28,7 @@ void recipe_replace_counts(struct settings *recipe, const char *key,
 			   const struct opt_counts *counts);
 /* Returns the value of a key that has exactly one, otherwise `fallback`. Borrowed. */
 const char *recipe_value(const struct settings *recipe, const char *key, const char *fallback);
+const char *recipe_first(const struct settings *recipe, const char *key); /* NULL: none, or "" */
 bool recipe_is(const struct settings *recipe, const char *key, const char *value);
 /* Like recipe_value, for a number. */
 double recipe_real(const struct settings *recipe, const char *key, double fallback);

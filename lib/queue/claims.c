@@ -12,13 +12,6 @@
  * do not each pay for a handover. */
 #define TURN_S 30.0
 
-static size_t index_of(const struct machines *machines, const struct queue_host *host)
-{
-	const struct machine *machine = machines_find(machines, host->machine);
-
-	return machine ? (size_t)(machine - machines->entries) : machines->count;
-}
-
 void claims_take_turns(struct machines *machines, const struct job_queue *queue, double now)
 {
 	SCOPED_FREE size_t *has = xcalloc(machines->count + 1, sizeof(*has));
@@ -26,7 +19,7 @@ void claims_take_turns(struct machines *machines, const struct job_queue *queue,
 	for (size_t i = 0; i < queue->count; i++)
 		for (size_t k = 0; k < queue->jobs[i].host_count; k++)
 			if (queue->jobs[i].hosts[k].has)
-				has[index_of(machines, &queue->jobs[i].hosts[k])] +=
+				has[machines_index(machines, queue->jobs[i].hosts[k].machine)] +=
 					queue->jobs[i].hosts[k].has;
 	for (size_t i = 0; i < machines->count; i++) {
 		struct machine *machine = &machines->entries[i];
@@ -49,7 +42,8 @@ void claims_update(struct machines *machines, const struct queue_decision *decis
 			     !decision_slots(decision, i);
 
 		for (size_t k = 0; k < job->host_count; k++) {
-			struct claim *claim = &claims[index_of(machines, &job->hosts[k])];
+			struct claim *claim =
+				&claims[machines_index(machines, job->hosts[k].machine)];
 
 			claim->slots += decision->jobs[i].slots[k];
 			claim->waits |= waits;

@@ -33,8 +33,7 @@ struct pool {
 
 static size_t machine_of(const struct queue_decision *decision, const struct queue_host *host)
 {
-	return (size_t)(machines_find(decision->machines, host->machine) -
-			decision->machines->entries);
+	return machines_index(decision->machines, host->machine);
 }
 
 static const struct queue_job *job_of(const struct queue_decision *decision, size_t i)
@@ -373,15 +372,10 @@ static void keep_fixed(struct queue_decision *decision, size_t *free)
 		out->why = NULL;
 		out->ends_s = NAN;
 		for (size_t k = 0; out->fixed && !preempted && k < job->host_count; k++) {
-			struct machine *machine =
-				machines_find(decision->machines, job->hosts[k].machine);
-			size_t has = job->hosts[k].has, *left;
+			size_t *left = &free[machine_of(decision, &job->hosts[k])];
 
-			out->slots[k] = has;
-			if (!machine)
-				continue;
-			left = &free[machine - decision->machines->entries];
-			*left -= numbers_min(has, *left);
+			out->slots[k] = job->hosts[k].has;
+			*left -= numbers_min(out->slots[k], *left);
 		}
 	}
 }

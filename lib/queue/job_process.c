@@ -80,18 +80,17 @@ static bool can_resume(const struct job_queue *queue, const struct queue_job *jo
 	       (has_mark(job) && rundir_launches(job->run_dir));
 }
 
-/* Builds the command line that resumes the job's run, or starts it if it has no checkpoint. If the
- * directory has other contents, `dstrain run` refuses it. */
+/* Builds the command line that resumes the job's run, or else clears its results and starts it. If
+ * the directory has other contents, `dstrain run` refuses it. */
 static void make_run(struct opt_texts *words, const struct job_queue *queue,
 		     const struct queue_job *job)
 {
 	SCOPED_FREE char *recipe = job_queue_file(queue, job->id, "recipe.yaml");
 	SCOPED_FREE char *hosts = job_queue_file(queue, job->id, "hosts.yaml");
 	bool resumes = can_resume(queue, job);
-	struct error ignored; /* `dstrain run` then refuses the directory */
 
 	if (!resumes && has_mark(job))
-		rundir_reset(job->run_dir, &ignored);
+		rundir_reset(job->run_dir, IGNORE_ERROR);
 	words_add(words, "/proc/self/exe");
 	words_add(words, resumes ? "resume" : "run");
 	words_add(words, "%s", resumes ? job->run_dir : recipe);
@@ -107,20 +106,6 @@ static void make_run(struct opt_texts *words, const struct job_queue *queue,
 	words_add_flag(words, "--alert-after", json_get_text(job->facts, "alert_after"));
 }
 
-/* Returns the NULL-terminated command line of the next attempt, and clears the results of an
- * attempt that cannot be resumed. The caller frees the words and the array. */
-static char **job_run_prepare(const struct job_queue *queue, const struct queue_job *job)
-{
-	const struct json *command = queue_job_command(job);
-	struct opt_texts words = { 0 };
-
-	for (size_t i = 0; i < json_size(command); i++)
-		words_add(&words, "%s", json_text(json_at(command, i)));
-	if (!words.count)
-		make_run(&words, queue, job);
-	return words.values;
-}
-
 static struct json *read_job_file(const struct job_queue *queue, unsigned id, const char *name)
 {
 	SCOPED_FREE char *path = job_queue_file(queue, id, name);
@@ -131,16 +116,15 @@ static struct json *read_job_file(const struct job_queue *queue, unsigned id, co
 /* Locks the slots of this machine for a command, which has no workers to do so. */
 static void lock_slots(const struct queue_job *job)
 {
-	char *here = ssh_login_here(), none[] = "";
-	struct control_plan plan = { .cache_dir = none };
+	SCOPED_FREE char *here = ssh_login_here();
+	SCOPED_FREE char *owner = xasprintf("%s %u %d", here, job->id, (int)getpid());
+	char none[] = "";
+	struct control_plan plan = { .cache_dir = none, .owner = owner };
 
-	plan.owner = xasprintf("%s %u %d", here, job->id, (int)getpid());
 	for (size_t i = 0; i < job->host_count; i++)
 		if (strcmp(job->hosts[i].machine, "local") == 0)
 			plan.ranks += (uint32_t)job->hosts[i].has;
 	free(slot_lock_take(&plan));
-	free(plan.owner);
-	free(here);
 }
 
 static void await_end(struct process *process, struct process_status *status)
@@ -175,20 +159,24 @@ static int run_job(const struct job_queue *queue, const struct queue_job *job,
 					   .directory = json_get_text(job->facts, "directory"),
 					   .passed = -1 };
 	struct process process = { 0 };
-	char **words;
+	const struct json *command = queue_job_command(job);
+	SCOPED(opt_texts_release) struct opt_texts words = { 0 };
 	int status;
 
 	/* The next orchestrator adopts orphaned workers, with their weights. */
 	if (job->starts > 1 && !job_run_has_orphans(job))
 		leftovers_kill(mark);
-	if (queue_job_command(job))
+	for (size_t i = 0; i < json_size(command); i++)
+		words_add(&words, "%s", json_text(json_at(command, i)));
+	if (command)
 		lock_slots(job);
-	program.argv = words = job_run_prepare(queue, job);
+	else
+		make_run(&words, queue, job);
+	program.argv = words.values;
 	status = process_start_joining(&process, &program, err);
 	if (status == 0)
 		await_end(&process, end);
 	process_release(&process);
-	argv_free(words);
 	return status;
 }
 

@@ -271,13 +271,6 @@ void queue_loans_apply(struct job_queue *queue, const struct json *event)
 		update_job(&queue->jobs[i], loan);
 }
 
-static void queue_loans_offer(const struct job_queue *queue, struct queue_job *job)
-{
-	for (size_t i = 0; i < queue->loan_count; i++)
-		if (queue->loans[i].state == LOAN_LENT)
-			update_job(job, &queue->loans[i]);
-}
-
 char *queue_machine_name(const struct host *host)
 {
 	return host->local ? xstrdup("local") : xasprintf("%s:%u", host->address, host->port);
@@ -330,7 +323,9 @@ static void take_new(struct job_queue *queue, struct json *event, unsigned id, d
 	job->after = after ? xcalloc(job->after_count, sizeof(*job->after)) : NULL;
 	for (size_t i = 0; after && i < job->after_count; i++)
 		job->after[i] = (unsigned)json_count(json_at(after, i), 0);
-	queue_loans_offer(queue, job);
+	for (size_t i = 0; i < queue->loan_count; i++)
+		if (queue->loans[i].state == LOAN_LENT)
+			update_job(job, &queue->loans[i]);
 }
 
 static unsigned last_id(const struct job_queue *queue)

@@ -176,8 +176,7 @@ static void take_lost(struct live *live, const struct json *status)
 	const char *host = json_get_text(first, "host"), *why;
 	size_t length = host ? strlen(host) : 0;
 
-	free(live->lost);
-	live->lost = NULL;
+	free(TAKE(live->lost));
 	if (!host)
 		return;
 	why = json_get_text(first, json_get(first, "error") ? "error" : "why");

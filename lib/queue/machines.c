@@ -78,12 +78,20 @@ struct machine_query {
 	bool threaded;
 };
 
+size_t machines_index(const struct machines *machines, const char *name)
+{
+	size_t i = 0;
+
+	while (i < machines->count && strcmp(machines->entries[i].name, name) != 0)
+		i++;
+	return i;
+}
+
 struct machine *machines_find(const struct machines *machines, const char *name)
 {
-	for (size_t i = 0; i < machines->count; i++)
-		if (strcmp(machines->entries[i].name, name) == 0)
-			return &machines->entries[i];
-	return NULL;
+	size_t i = machines_index(machines, name);
+
+	return i < machines->count ? &machines->entries[i] : NULL;
 }
 
 static void machine_release(struct machine *machine)
@@ -321,7 +329,7 @@ static void take_line(struct machine *machine, struct users *users, const char *
 		      const char *own)
 {
 	char owner[NAME], job[16];
-	unsigned gpu = MACHINE_GPUS;
+	unsigned gpu = MACHINE_GPUS, id;
 	unsigned long slot;
 
 	take_claim(machine, users, line);
@@ -331,10 +339,8 @@ static void take_line(struct machine *machine, struct users *users, const char *
 		return;
 	if (strcmp(owner, own) == 0 && strcmp(job, "-") != 0) {
 		machine->kept += slot < machine->slots;
-		machine->workers = xrealloc(machine->workers, machine->worker_count + 1,
-					    sizeof(*machine->workers));
-		if (sscanf(job, "%9u", &machine->workers[machine->worker_count]) == 1)
-			machine->worker_count++;
+		if (sscanf(job, "%9u", &id) == 1)
+			ARRAY_APPEND(machine->workers, machine->worker_count, id);
 		return;
 	}
 	machine->others++;

@@ -59,6 +59,7 @@ struct machines {
 /* Adds the machines of new jobs, and removes machines without jobs or claims. */
 void machines_update(struct machines *machines, const struct job_queue *queue);
 struct machine *machines_find(const struct machines *machines, const char *name);
+size_t machines_index(const struct machines *machines, const char *name); /* `count`: unknown */
 size_t machine_usable(const struct machine *machine); /* slots for this queue; 0 before a reply */
 /* Queries over SSH, one thread each, the machines whose state is outdated or whose claim has
  * changed. A query stores the claim first, and then lists the locks and claims of others. */

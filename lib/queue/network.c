@@ -10,6 +10,7 @@
 #include "lib/config/setting.h"
 #include "lib/links/links_file.h"
 #include "lib/plan/plan_scaling.h"
+#include "lib/protocol/rank_plan.h"
 #include "lib/queue/job_queue.h"
 #include "lib/queue/step_times.h"
 #include "lib/rundir/layout.h"
@@ -48,29 +49,15 @@ static struct exchanged read_steps(const struct queue_job *job, uint64_t from)
 	return sum;
 }
 
-/* Hosts with known links: those that the job has, then others that it may have. */
-struct network {
-	struct links links;
-	int *host_of; /* [ranks]: the job's own slots, then others on its hosts, then the rest */
-	size_t ranks;
-};
-
-static void network_release(struct network *network)
-{
-	links_release(&network->links);
-	free(network->host_of);
-	*network = (struct network){ 0 };
-}
-
-static void add_ranks(struct network *network, size_t host, size_t count)
+static void add_ranks(struct rank_plan *network, size_t host, size_t count)
 {
 	for (size_t i = 0; i < count; i++)
-		ARRAY_APPEND(network->host_of, network->ranks, (int)host);
+		ARRAY_APPEND(network->host_of, network->world, (int)host);
 }
 
-/* Leaves `out` without ranks unless the file has all of the job's current hosts, and two or more.
- */
-static void read_links(struct network *out, const struct queue_job *job, const char *path)
+/* Gives `out` the job's own slots as ranks, then others on its hosts, then the rest. Leaves it
+ * without ranks unless the file has all of the job's current hosts, and two or more. */
+static void read_links(struct rank_plan *out, const struct queue_job *job, const char *path)
 {
 	SCOPED_FREE const struct queue_host **hosts = xcalloc(job->host_count, sizeof(*hosts));
 	SCOPED_FREE const char **names = xcalloc(job->host_count, sizeof(*names));
@@ -103,25 +90,25 @@ static void read_links(struct network *out, const struct queue_job *job, const c
 
 /* Takes the file with links for most ranks: that of the recipe, that of the run, or one that
  * `dstrain probe --save links.json` has left where the job was added. */
-static struct network find_network(const struct queue_job *job)
+static struct rank_plan find_network(const struct queue_job *job)
 {
 	char *paths[] = { xstrdup(json_get_text_or(job->facts, "links", "")),
 			  path_join(job->run_dir, RUNDIR_LINKS),
 			  path_join(json_get_text(job->facts, "directory"), RUNDIR_LINKS) };
-	struct network best = { 0 };
+	struct rank_plan best = { 0 };
 
 	for (size_t i = 0; i < ARRAY_SIZE(paths); i++) {
-		struct network network = { 0 };
+		struct rank_plan network = { 0 };
 
 		if (file_exists(paths[i]))
 			read_links(&network, job, paths[i]);
-		if (network.ranks > best.ranks) {
-			struct network worse = best;
+		if (network.world > best.world) {
+			struct rank_plan worse = best;
 
 			best = network;
 			network = worse;
 		}
-		network_release(&network);
+		rank_plan_release(&network);
 		free(paths[i]);
 	}
 	return best;
@@ -132,17 +119,17 @@ void network_plan(struct step_times *times, const struct queue_job *job, uint64_
 {
 	double ranks = (double)queue_job_slots(job);
 	struct exchanged sum = read_steps(job, from);
-	SCOPED(network_release) struct network network = { 0 };
+	SCOPED(rank_plan_release) struct rank_plan network = { 0 };
 	struct error err;
 
 	if (ranks > 1 && sum.bytes > 0 && sum.compute_s > 0)
 		network = find_network(job);
-	if (network.ranks) {
+	if (network.world) {
 		/* For a sum over a ring, all ranks together send the vector 2 (n - 1) times. */
 		const struct plan_scaling scaling = {
 			.links = &network.links,
 			.host_of = network.host_of,
-			.ranks = network.ranks,
+			.ranks = network.world,
 			.bytes = sum.bytes / sum.steps / (2 * (ranks - 1)),
 			.compute_s = sum.compute_s / sum.steps * ranks,
 			.allreduce = true,
@@ -153,7 +140,7 @@ void network_plan(struct step_times *times, const struct queue_job *job, uint64_
 			return;
 		}
 		/* A script's batch usually grows with its ranks, so it communicates less often. */
-		for (size_t n = 1; is_script && n <= network.ranks; n++) {
+		for (size_t n = 1; is_script && n <= scaling.ranks; n++) {
 			double compute_s = scaling.compute_s / (double)n;
 
 			times->planned[n] =

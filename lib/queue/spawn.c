@@ -35,19 +35,16 @@ struct spawn {
 static char **read_environment(struct buf *text, const char *path)
 {
 	static const char mark[] = RUNDIR_CREATOR "=";
-	char **variables;
+	char **variables = NULL;
 	size_t count = 0;
 
 	if (!path || file_read(text, path, SIZE_MAX / 2, IGNORE_ERROR) < 0)
 		for (char **variable = environ; *variable; variable++)
 			buf_add(text, *variable, strlen(*variable) + 1);
-	for (size_t i = 0; i < text->length; i++)
-		count += text->data[i] == '\0';
-	variables = xcalloc(count + 2, sizeof(*variables));
-	count = 0;
 	for (size_t at = 0; at < text->length; at += strlen(text->data + at) + 1)
 		if (strncmp(text->data + at, mark, strlen(mark)) != 0)
-			variables[count++] = text->data + at;
+			ARRAY_APPEND(variables, count, text->data + at);
+	ARRAY_APPEND(variables, count, NULL);
 	return variables;
 }
 

@@ -64,18 +64,19 @@ static void explain_waiting(struct buf *out, const size_t *slots, const struct s
 char *schedule_reason(const size_t *slots, const struct schedule_env *env, size_t job)
 {
 	const struct schedule_job *self = &env->jobs[job];
+	bool grows = slots[job] > self->least;
+	double saves_s = grows ? stretch_saves(self, self->least, slots[job]) : 0;
 	struct buf out = { 0 };
 
 	if (self->held)
 		buf_addf(&out, "paused by the user");
 	else if (!slots[job])
 		explain_waiting(&out, slots, env, self);
-	else if (slots[job] > self->least && stretch_saves(self, self->least, slots[job]) <= 0)
+	else if (grows && saves_s <= 0)
 		buf_addf(&out, "using idle slots, without a gain");
-	else if (slots[job] > self->least)
+	else if (grows)
 		buf_addf(&out, "%zu more than its minimum slot count, which saves %s",
-			 slots[job] - self->least,
-			 units_show_seconds(stretch_saves(self, self->least, slots[job])).text);
+			 slots[job] - self->least, units_show_seconds(saves_s).text);
 	else if (order_is_aged(order_policy(env), self))
 		buf_addf(&out, "scheduled after waiting %s",
 			 units_show_seconds(self->waited_s).text);

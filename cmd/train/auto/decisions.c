@@ -11,6 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/setting.h"
+#include "lib/config/words.h"
 #include "lib/system/log.h"
 
 enum { LINE = 71 }; /* 80 columns, less the "dstrain: " of the log */
@@ -39,12 +40,7 @@ bool decision_restarts(const struct decision *decision)
 
 bool decision_is_for(const struct decision *decision, char *const *hosts, size_t world)
 {
-	if ((size_t)decision->choice.world != world)
-		return false;
-	for (size_t rank = 0; rank < world; rank++)
-		if (strcmp(decision->hosts[rank], hosts[rank]) != 0)
-			return false;
-	return true;
+	return words_equal(decision->hosts, (size_t)decision->choice.world, hosts, world);
 }
 
 bool decision_keeps_hosts(const struct decision *decision)

@@ -447,7 +447,8 @@ static void rename_in(char **text, const struct links *before, const struct link
 /* A rack keeps the name that the user gave it, or else that of the previous measurement. */
 static void name_racks(struct train *train, struct links *reported, struct choice *choice)
 {
-	struct links *given = &train_auto_of(train)->given, measured;
+	struct links *given = &train_auto_of(train)->given;
+	SCOPED(links_release) struct links measured = { 0 };
 	struct network_env env = train_network(train);
 	struct error ignored; /* the names are only for display */
 
@@ -458,7 +459,6 @@ static void name_racks(struct train *train, struct links *reported, struct choic
 	rack_names_restore(reported, given);
 	rename_in(&choice->why, &measured, reported);
 	rename_in(&choice->plan.bottleneck, &measured, reported);
-	links_release(&measured);
 }
 
 static int take_reported(struct train *train, const struct json *json, struct choice *choice,

@@ -386,10 +386,11 @@ static void add_beside(struct output_pass *pass, struct output_files *files)
 	SCOPED(output_files_release) struct output_files added = { 0 };
 
 	for (const struct output_host *host = pass->round->hosts;
-	     host < pass->round->hosts + pass->round->count; host++)
+	     host < pass->round->hosts + pass->round->count; host++) {
+		SCOPED_FREE char *folder = versions_folder(pass->round, host);
+
 		for (size_t i = 0; i < host->listed.count; i++) {
 			struct output_file file = host->listed.entries[i];
-			SCOPED_FREE char *folder = versions_folder(pass->round, host);
 
 			if (!file.digest[0] || !(file.flags & (OUTPUT_OVERRULED | OUTPUT_DOUBTFUL)))
 				continue;
@@ -400,6 +401,7 @@ static void add_beside(struct output_pass *pass, struct output_files *files)
 			output_files_add(&added, &file);
 			free(file.name);
 		}
+	}
 	output_files_sort(&added);
 	output_files_omit(&pass->beside,
 			  OUTPUT_SHARES |
