@@ -16,6 +16,9 @@ struct train_flags;
 bool train_detach(const struct train_flags *flags, int *status);
 /* Reads the hosts from --hosts or else from `fallback`. Prints problems to stderr. */
 int train_hosts(struct train *train, const char *fallback, struct error *err);
+/* Continues the run in train->rundir, and returns the exit status. `may_start_over`: an unattended
+ * run has ended, perhaps before its first checkpoint. */
+int train_resume(struct train *train, bool may_start_over);
 /* Releases the run, then executes the --notify command, which may reuse the run directory. */
 void train_release(struct train *train);
 

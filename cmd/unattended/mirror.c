@@ -15,9 +15,7 @@
 #include "lib/base/numbers.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
-#include "lib/provision/backup/catalog.h"
 #include "lib/rundir/run_file.h"
-#include "lib/system/digest.h"
 #include "lib/system/file.h"
 
 #define CATALOG	    RUNDIR_WORK "/generations.0" /* of the outputs */
@@ -30,7 +28,7 @@
 #define STAGED	  ".dstrain-staged" /* a directory with its files, named by version_path */
 #define PART	  ".part"	    /* the suffix of those that are not verified yet */
 
-enum { TAIL_BYTES = 4096, LISTINGS = 100, SILENT_BYTES = 1 << 26 };
+enum { TAIL_BYTES = 4096 };
 
 /* One round of a copy. */
 struct round {
@@ -65,19 +63,17 @@ static bool is_output(const char *name)
 	return output_matches(RUNDIR_OUTPUTS "*", name);
 }
 
-static bool grows(const char *name)
+bool mirror_grows(const char *name)
 {
 	return output_is_log(name) && (!strchr(name, '/') || path_below(RUNDIR_LOGS, name));
 }
 
-/* A live file belongs to no generation, and is copied as it is at that moment. */
-static bool is_live(const char *name)
+bool mirror_is_live(const char *name)
 {
-	return grows(name) || strcmp(name, "metrics.prom") == 0;
+	return mirror_grows(name) || strcmp(name, "metrics.prom") == 0;
 }
 
-/* Shows whether two files agree up to `end`. */
-static void digest_tail(char digest[DIGEST_HEX], int fd, uint64_t end)
+void mirror_digest_tail(char digest[DIGEST_HEX], int fd, uint64_t end)
 {
 	size_t length = numbers_min(end, TAIL_BYTES);
 	char tail[TAIL_BYTES];
@@ -86,8 +82,7 @@ static void digest_tail(char digest[DIGEST_HEX], int fd, uint64_t end)
 	digest_bytes(digest, tail, got > 0 ? (size_t)got : 0);
 }
 
-/* Returns a path in `root`/`dir` that only this version of the file has. Caller frees. */
-static char *version_path(const char *root, const char *dir, const struct output_file *file)
+char *mirror_version(const char *root, const char *dir, const struct output_file *file)
 {
 	char digest[DIGEST_HEX];
 
@@ -96,17 +91,16 @@ static char *version_path(const char *root, const char *dir, const struct output
 			 (uintmax_t)file->modified_ns);
 }
 
-/* Removes all other versions from `root`/`dir`. */
-static void keep_versions(const char *root, const char *dir, const struct output_files *kept)
+void mirror_keep(const char *root, const char *dir, const struct output_files *kept)
 {
 	SCOPED(output_files_release) struct output_files paths = { 0 };
 	SCOPED_FREE char *folder = path_join(root, dir);
 	SCOPED_DIR DIR *entries = opendir(folder);
 
 	for (size_t i = 0; i < kept->count; i++)
-		ARRAY_APPEND(
-			paths.entries, paths.count,
-			(struct output_file){ .name = version_path(root, dir, &kept->entries[i]) });
+		ARRAY_APPEND(paths.entries, paths.count,
+			     (struct output_file){
+				     .name = mirror_version(root, dir, &kept->entries[i]) });
 	output_files_sort(&paths);
 	for (const struct dirent *entry; entries && (entry = readdir(entries));) {
 		SCOPED_FREE char *path = xasprintf("%s/%.*s", folder,
@@ -118,8 +112,7 @@ static void keep_versions(const char *root, const char *dir, const struct output
 	rmdir(folder);
 }
 
-/* Commits are exclusive, so a shared lock shows a whole generation. Close the result to unlock. */
-static int lock_generation(const char *root, int operation)
+int mirror_lock(const char *root, int operation)
 {
 	int fd = output_open(root, RUNDIR_WORK);
 
@@ -140,7 +133,7 @@ static void read_list(struct output_files *files, const char *root, const char *
 		ARRAY_APPEND(files->entries, files->count, output_file_get(&wire));
 }
 
-static int mirror_list(const struct mirror *mirror, struct output_files *out, struct error *err)
+int mirror_list(const struct mirror *mirror, struct output_files *out, struct error *err)
 {
 	if (output_files_list(out, mirror->root, &mirror->patterns, err) < 0)
 		return -1;
@@ -152,186 +145,6 @@ static int mirror_list(const struct mirror *mirror, struct output_files *out, st
 		file->flags = target ? OUTPUT_INNER_LINK : file->flags;
 	}
 	return 0;
-}
-
-/* Keeps a file that may be replaced faster than a slow link carries it. Returns false if it has
- * vanished. After any other failure, the file is sent from its usual path. */
-static bool pin(const struct mirror *mirror, const struct output_file *file)
-{
-	SCOPED_FREE char *path = path_join(mirror->root, file->name);
-	SCOPED_FREE char *pinned = version_path(mirror->root, mirror->pins, file);
-	SCOPED_FREE char *dir = path_parent(pinned);
-
-	mkdir(dir, 0700);
-	return is_live(file->name) || link(path, pinned) == 0 || file->flags || file_exists(path);
-}
-
-/* Pins only the files that the copy may lack. Returns 1 if one has vanished, as checkpoints are
- * pruned without the lock. */
-static int list_generation(struct mirror *mirror, struct output_files *out, struct error *err)
-{
-	int status;
-
-	output_files_release(out);
-	status = mirror_list(mirror, out, err);
-	output_files_update(out, &mirror->omitted);
-	output_files_omit(out, OUTPUT_LINK);
-	for (size_t i = 0; i < out->count && status == 0; i++) {
-		const struct output_file *file = &out->entries[i];
-
-		if (!output_file_same(file, output_files_find(&mirror->sent, file->name)) &&
-		    !pin(mirror, file))
-			status = 1;
-	}
-	return status;
-}
-
-/* Once the writer of a store has ended, its interrupted commit is finished here. */
-static int send_listing(struct mirror *mirror, struct output_files *listed, struct error *err)
-{
-	int status = mirror_commit(mirror->root, err) < 0 ? -1 : 1;
-	int lock = lock_generation(mirror->root, mirror->is_final ? LOCK_EX : LOCK_SH);
-	SCOPED_BUF struct buf end = { 0 };
-
-	if (mirror->is_final)
-		catalog_has_outputs(mirror->root, true);
-	for (int tries = 0; status > 0 && tries < LISTINGS; tries++)
-		status = list_generation(mirror, listed, err);
-	wire_put_u8(&end, !catalog_has_outputs(mirror->root, false));
-	file_close(&lock);
-	return status < 0 ? -1 : output_send_list(&mirror->stream, listed, OUTPUT_END, &end, err);
-}
-
-static int open_pinned(const struct mirror *mirror, const struct output_file *file)
-{
-	SCOPED_FREE char *pinned = version_path(mirror->root, mirror->pins, file);
-	int fd = open(pinned, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-
-	return fd < 0 ? output_open(mirror->root, file->name) : fd;
-}
-
-/* Adds the file of a WANT to `wanted`, and its offset to `offsets`. */
-static void take_want(struct mirror *mirror, struct output_files *wanted, struct buf *offsets)
-{
-	struct wire *wire = &mirror->stream.payload;
-	SCOPED_FREE char *name = wire_get_text(wire), *theirs = wire_get_text(wire);
-	struct output_file file = { .name = name };
-	uint64_t offset = wire_get_u64(wire);
-	char ours[DIGEST_HEX];
-	SCOPED(file_close) int fd = -1;
-
-	file.size = wire_get_u64(wire);
-	file.modified_ns = wire_get_u64(wire);
-	if (!output_matches_any(&mirror->patterns, name))
-		return;
-	fd = open_pinned(mirror, &file);
-	digest_tail(ours, fd, offset);
-	output_files_add(wanted, &file);
-	wire_put_u64(offsets, strcmp(ours, theirs) ? 0 : offset);
-}
-
-/* Sends the bytes from `offset`, but also hashes the earlier ones unless the file grows. */
-static int send_bytes(struct output_stream *stream, const struct output_file *file, int fd,
-		      uint64_t offset, struct error *err)
-{
-	struct digest *digest = digest_begin();
-	SCOPED_BUF struct buf bytes = { 0 };
-	char hex[DIGEST_HEX];
-	int status = 0;
-
-	for (uint64_t at = grows(file->name) ? offset : 0; status == 0 && at < file->size;) {
-		size_t length = numbers_min((at < offset ? offset : file->size) - at, BLOCK_BYTES);
-
-		if (pread(fd, buf_reserve(&bytes, BLOCK_BYTES), length, (off_t)at) !=
-		    (ssize_t)length)
-			status = error_set(err, "cannot read '%s'", file->name);
-		else if (at >= offset)
-			status = output_send(stream, OUTPUT_DATA,
-					     &(struct buf){ .data = bytes.data, .length = length },
-					     err);
-		else if (at % SILENT_BYTES == 0)
-			status = output_send(stream, OUTPUT_END, NULL, err);
-		digest_add(digest, bytes.data, length);
-		at += length;
-	}
-	digest_end(digest, hex);
-	wire_put_text(&bytes, "");
-	wire_put_text(&bytes, hex);
-	return status < 0 ? -1 : output_send(stream, OUTPUT_FINISH, &bytes, err);
-}
-
-static int send_link(struct mirror *mirror, const struct output_file *file, char *target,
-		     struct error *err)
-{
-	SCOPED_BUF struct buf header = { 0 };
-
-	output_file_put(&header, file);
-	if (output_send(&mirror->stream, OUTPUT_FILE, &header, err) < 0 ||
-	    output_send(&mirror->stream, OUTPUT_DATA,
-			&(struct buf){ .data = target, .length = strlen(target) }, err) < 0)
-		return -1;
-	return output_send(&mirror->stream, OUTPUT_FINISH, NULL, err);
-}
-
-/* Returns 1 if that version has vanished. */
-static int send_one(struct mirror *mirror, const struct output_file *file, uint64_t offset,
-		    struct error *err)
-{
-	SCOPED_FREE char *pinned = version_path(mirror->root, mirror->pins, file);
-	SCOPED_FREE char *current = output_link_target(mirror->root, file->name);
-	struct output_file now = *file;
-	SCOPED_BUF struct buf header = { 0 };
-	char target[PATH_MAX] = "";
-	int fd, status = 1;
-	struct stat about;
-
-	if (readlink(pinned, target, PATH_MAX - 1) > 0 && output_link_is_inner(file->name, target))
-		return send_link(mirror, file, target, err);
-	if ((fd = open_pinned(mirror, file)) < 0 && errno == EACCES)
-		return error_set(err, "cannot read '%s': %s", file->name, strerror(errno));
-	if (fstat(fd, &about) < 0)
-		return current ? send_link(mirror, file, current, err) : 1;
-	output_file_describe(&now, &about);
-	if (file_exists(pinned)) /* a newer link to the same contents may have changed the time */
-		now.modified_ns = file->modified_ns;
-	output_file_put(&header, &now);
-	wire_put_u64(&header, offset);
-	if (is_live(file->name) || output_file_same(&now, file))
-		status = output_send(&mirror->stream, OUTPUT_FILE, &header, err);
-	if (status == 0)
-		status = send_bytes(&mirror->stream, &now, fd, offset, err);
-	file_close(&fd);
-	return status;
-}
-
-int mirror_send(struct mirror *mirror, struct error *err)
-{
-	SCOPED(output_files_release) struct output_files listed = { 0 }, wanted = { 0 };
-	SCOPED_BUF struct buf offsets = { 0 };
-	int type = send_listing(mirror, &listed, err);
-	struct wire wire;
-
-	output_files_release(&mirror->sent);
-	while (type >= 0 && (type = output_receive(&mirror->stream, err)) == OUTPUT_WANT)
-		take_want(mirror, &wanted, &offsets);
-	if (type < 0)
-		return -1;
-	keep_versions(mirror->root, mirror->pins, &wanted);
-	wire = wire_reader(buf_text(&offsets), offsets.length);
-	for (size_t i = 0; i < wanted.count; i++) {
-		if ((type = send_one(mirror, &wanted.entries[i], wire_get_u64(&wire), err)) < 0)
-			return -1;
-		if (type > 0)
-			output_files_release(&listed);
-	}
-	if (!wire_get_u8(&mirror->stream.payload))
-		mirror->sent = output_files_copy(&listed);
-	return output_send(&mirror->stream, OUTPUT_END, NULL, err);
-}
-
-void mirror_unpin(const struct mirror *mirror)
-{
-	keep_versions(mirror->root, mirror->pins, &(struct output_files){ 0 });
 }
 
 /* Removals come first, as a file may replace a directory. The user's files stay. Repeatable. */
@@ -355,7 +168,7 @@ static int install_arrived(const char *root, struct error *err)
 			output_remove(root, file->name);
 	}
 	for (size_t i = 0; i < now.count; i++) {
-		SCOPED_FREE char *staged = version_path(root, STAGED, &now.entries[i]);
+		SCOPED_FREE char *staged = mirror_version(root, STAGED, &now.entries[i]);
 
 		if (lstat(staged, &(struct stat){ 0 }) == 0 &&
 		    output_move(root, staged + strlen(root) + 1, now.entries[i].name, err) < 0)
@@ -363,13 +176,13 @@ static int install_arrived(const char *root, struct error *err)
 	}
 	run_file_remove(root, BEGUN "0");
 	run_file_remove(root, BEGUN "1");
-	keep_versions(root, STAGED, &(struct output_files){ 0 });
+	mirror_keep(root, STAGED, &(struct output_files){ 0 });
 	return output_move(root, ARRIVED, COMMITTED, err);
 }
 
 int mirror_commit(const char *root, struct error *err)
 {
-	int lock = lock_generation(root, LOCK_EX);
+	int lock = mirror_lock(root, LOCK_EX);
 	int status = run_file_exists(root, ARRIVED) ? install_arrived(root, err) : 0;
 
 	file_close(&lock);
@@ -395,7 +208,8 @@ static int receive_listing(struct round *round, struct error *err)
 
 		if (output_matches_any(&mirror->patterns, file.name) &&
 		    (!file.flags || is_output(file.name)))
-			output_files_add(is_live(file.name) ? &round->live : &round->generation,
+			output_files_add(mirror_is_live(file.name) ? &round->live
+								   : &round->generation,
 					 &file);
 		free(file.name);
 	}
@@ -472,8 +286,8 @@ static bool is_wanted(const struct round *round, const struct output_file *file)
 	if (output_file_is_copy(own, known))
 		own = known;
 	if (own && round->mirror->keeps_newer && !is_of_outputs(file->name))
-		return grows(file->name) ? own->size < file->size
-					 : own->modified_ns < file->modified_ns;
+		return mirror_grows(file->name) ? own->size < file->size
+						: own->modified_ns < file->modified_ns;
 	return !output_file_same(own, file);
 }
 
@@ -493,7 +307,7 @@ static int begin_generation(const struct round *round, const char *begun, struct
 		differs |= is_wanted(round, &round->generation.entries[i]);
 		output_file_put(&bytes, &round->generation.entries[i]);
 	}
-	keep_versions(root, STAGED, &kept);
+	mirror_keep(root, STAGED, &kept);
 	if (differs && file_write(path, buf_text(&bytes), bytes.length, err) < 0)
 		return error_set_kind(err, ERROR_WRITE);
 	return differs;
@@ -502,7 +316,7 @@ static int begin_generation(const struct round *round, const char *begun, struct
 static int send_want(struct round *round, const struct output_file *file, struct error *err)
 {
 	const char *root = round->mirror->root;
-	SCOPED_FREE char *staged = version_path(root, STAGED, file);
+	SCOPED_FREE char *staged = mirror_version(root, STAGED, file);
 	SCOPED_FREE char *part = xasprintf("%s" PART, staged);
 	SCOPED_BUF struct buf want = { 0 };
 	char digest[DIGEST_HEX];
@@ -511,9 +325,9 @@ static int send_want(struct round *round, const struct output_file *file, struct
 
 	if (lstat(staged, &about) == 0)
 		return 0;
-	fd = output_open(root, grows(file->name) ? file->name : part + strlen(root) + 1);
+	fd = output_open(root, mirror_grows(file->name) ? file->name : part + strlen(root) + 1);
 	fstat(fd, &about);
-	digest_tail(digest, fd, (uint64_t)about.st_size);
+	mirror_digest_tail(digest, fd, (uint64_t)about.st_size);
 	file_close(&fd);
 	wire_put_text(&want, file->name);
 	wire_put_text(&want, digest);
@@ -553,13 +367,13 @@ static int receive_bytes(struct output_stream *stream, const struct output_file 
 		digest_add(digest, stream->payload.next, stream->payload.left);
 		failed = file_write_all(fd, stream->payload.next, stream->payload.left) < 0;
 	}
-	if (failed || (!is_live(file->name) && fsync(fd) < 0))
+	if (failed || (!mirror_is_live(file->name) && fsync(fd) < 0))
 		type = error_as(err, ERROR_WRITE, "cannot write '%s': %s", file->name,
 				strerror(errno));
 	fchmod(fd, file_user_mode(file->mode) | 0600);
 	file_close(&fd);
 	digest_end(digest, ours);
-	if (type < 0 || (offset && !grows(file->name) && digest_file(ours, path, err) < 0))
+	if (type < 0 || (offset && !mirror_grows(file->name) && digest_file(ours, path, err) < 0))
 		return -1;
 	problem = wire_get_text(&stream->payload);
 	theirs = wire_get_text(&stream->payload);
@@ -589,8 +403,8 @@ static int receive_one(struct round *round, struct error *err)
 	SCOPED_FREE char *name = sent.name, *dir = path_join(root, STAGED);
 	const struct output_file *file = output_files_find(&round->wanted, name);
 	uint64_t offset = wire_get_u64(&stream->payload);
-	bool appends = offset && grows(name);
-	SCOPED_FREE char *staged = version_path(root, STAGED, &sent);
+	bool appends = offset && mirror_grows(name);
+	SCOPED_FREE char *staged = mirror_version(root, STAGED, &sent);
 	SCOPED_FREE char *path = appends ? path_join(root, name) : xasprintf("%s" PART, staged);
 	size_t below = strlen(root) + 1;
 	int status;
@@ -606,9 +420,9 @@ static int receive_one(struct round *round, struct error *err)
 		unlink(path);
 	if (status != 0 || (status = settle_file(&sent, path, err)) < 0)
 		return status;
-	if (output_move(root, path + below, is_live(name) ? name : staged + below, err) < 0)
+	if (output_move(root, path + below, mirror_is_live(name) ? name : staged + below, err) < 0)
 		return -1;
-	return !is_live(name) && !output_file_same(&sent, file);
+	return !mirror_is_live(name) && !output_file_same(&sent, file);
 }
 
 static uint64_t newest_step(const struct output_files *files)
@@ -679,7 +493,7 @@ int mirror_sync(const char *root, struct error *err)
 			SCOPED_FREE char *path = NULL;
 
 			if (name[length] ? name[length] != '/' || !strncmp(name, last, length + 1)
-					 : !grows(name))
+					 : !mirror_grows(name))
 				continue;
 			path = xasprintf("%s/%.*s", root, (int)length, name);
 			status = file_sync(path, err);

@@ -15,6 +15,7 @@
 
 #include "lib/config/opt.h"
 #include "lib/protocol/output_stream.h"
+#include "lib/system/digest.h"
 
 /* The files of a run directory, as a set of bits. Hosts files and `--notify` are never copied. */
 enum mirror_part {
@@ -54,5 +55,19 @@ int mirror_sync(const char *root, struct error *err);
 /* Returns the pause after a round of this duration, so that rounds use a fraction of the link. */
 double mirror_pause(double round_s);
 void mirror_release(struct mirror *mirror);
+
+/* The remaining functions serve both sides of a round. */
+bool mirror_grows(const char *name);
+/* A live file belongs to no generation, and is copied as it is at that moment. */
+bool mirror_is_live(const char *name);
+/* Shows whether two files agree up to `end`. */
+void mirror_digest_tail(char digest[DIGEST_HEX], int fd, uint64_t end);
+/* Returns a path in `root`/`dir` that only this version of the file has. Caller frees. */
+char *mirror_version(const char *root, const char *dir, const struct output_file *file);
+/* Removes all other versions from `root`/`dir`. */
+void mirror_keep(const char *root, const char *dir, const struct output_files *kept);
+/* Commits are exclusive, so a shared lock shows a whole generation. Close the result to unlock. */
+int mirror_lock(const char *root, int operation);
+int mirror_list(const struct mirror *mirror, struct output_files *out, struct error *err);
 
 #endif

@@ -125,8 +125,6 @@ size_t queue_job_slots(const struct queue_job *job);	 /* slots in use */
 double queue_job_service_s(const struct queue_job *job); /* slot-seconds used so far */
 /* Returns the path of the job's directory in the queue, or of a file in it. Caller frees. */
 char *job_queue_file(const struct job_queue *queue, unsigned id, const char *name);
-/* Removes the job's directory. Returns the result of owned_remove. */
-int job_queue_remove_files(const struct job_queue *queue, unsigned id, struct error *err);
 /* Returns the job's first host on a machine, or NULL. */
 const struct queue_host *queue_job_host(const struct queue_job *job, const char *machine);
 /* Removes the files and events of jobs that ended before `before`, except those that other jobs

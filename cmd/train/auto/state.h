@@ -33,4 +33,15 @@ static inline struct train_auto *train_auto_of(const struct train *train)
 	return train->plan.state;
 }
 
+int auto_write_plan(const struct train *train, struct error *err);
+/* Adds the new decisions to the open metrics. */
+void auto_write_rows(struct train *train);
+/* Adds a decision for the hosts that train. */
+struct decision *auto_add_decision(struct train *train, const struct choice *choice);
+/* Leaves out the hosts that are known to slow a new run down. */
+void auto_begin(struct train *train);
+/* Validates, logs and records a CONTROL_DECISION. Returns 1 if the ranks must save a checkpoint and
+ * stop. */
+int auto_take_decision(void *arg, const struct json *message, struct error *err);
+
 #endif
