@@ -128,7 +128,8 @@ static void print_host(const struct cleaning *cleaning, size_t i)
 				 result->items[k].what);
 		else if (result->items[k].kind == CLEAN_UNCOLLECTED)
 			log_info("%s: did not remove the unattended run '%s'; collect it with "
-				 "`dstrain resume --from`, or use --force",
+				 "`dstrain resume --from`, or use --force if the run has since "
+				 "continued elsewhere",
 				 name, result->items[k].what);
 		else if (result->items[k].kind == CLEAN_NEEDED)
 			log_info("%s: did not remove '%s' because it may have the last copy of a "

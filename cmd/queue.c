@@ -152,28 +152,26 @@ static int change_jobs(struct job_queue *queue, const struct subcommand *change,
 static int run_policy(const struct job_queue *queue, const struct flags *flags)
 {
 	SCOPED_FREE char *path = path_join(queue->journal.dir, QUEUE_POLICY_FILE);
-	const struct schedule_policy *policy = queue_serve_policy(queue);
-	const char *name = policy ? policy->entry.name : NULL;
+	const struct schedule_policy *policy;
 	SCOPED_JSON struct json *json = json_object_new();
 	struct error err;
 
 	if (flags->operand_count > 1) {
-		name = flags->operands[1];
+		const char *name = flags->operands[1];
+
 		if (!output_find(&schedule_policies, name, &err))
 			return output_failure(EXIT_USAGE, &err);
 		if (file_write(path, name, strlen(name), &err) < 0 ||
 		    server_retire(queue, false, &err) < 0)
 			return output_failure(EXIT_FAILED, &err);
-	} else if (!name) {
-		error_set(&err, "'%s' names no policy; set one with `dstrain queue policy NAME`",
-			  path);
-		return output_failure(EXIT_FAILED, &err);
 	}
-	json_add_text(json, "policy", name);
+	if (!(policy = queue_serve_policy(queue, &err)))
+		return output_failure(EXIT_FAILED, &err);
+	json_add_text(json, "policy", policy->entry.name);
 	if (flags->json)
 		output_json(json);
 	else
-		puts(name);
+		puts(policy->entry.name);
 	return EXIT_DONE;
 }
 
@@ -260,6 +258,8 @@ static int run_word(struct job_queue *queue, const char *word, const struct queu
 		return run_policy(queue, &flags->train.common);
 	if (strcmp(word, "job") == 0)
 		return run_job_process(flags);
+	if (!queue_serve_policy(queue, &err))
+		log_warn("%s; until then, the queue uses its default policy", err.text);
 	if (job_queue_read(queue, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	if (strcmp(word, "lend") == 0)

@@ -114,6 +114,8 @@ static void print_run(const struct run *run)
 	table_add_pair(&table, "started", "%s",
 		       moment_show(json_get_real(run->facts, "started", 0)).text);
 	add_training(&table, run->facts, run->live);
+	if (summary_is_done(run->facts))
+		summary_add_files(&table, run->facts);
 	if (json_get_count(saving, "total", 0))
 		table_add_pair(&table, "copying home", "%s of %s",
 			       units_show_bytes(json_get_real(saving, "bytes", 0)).text,

@@ -432,7 +432,8 @@ int queue_add_run(struct job_queue *queue, const struct queue_flags *flags, cons
 		if (check_loans(json_get(adding.facts, "hosts"), queue, &err) < 0 ||
 		    (!command && add_run_dir(&adding, queue, &err) < 0))
 			status = output_failure(EXIT_USAGE, &err);
-		else if (server_retire(queue, flags->after || flags->retries, &err) < 0 ||
+		else if (!queue_serve_policy(queue, &err) ||
+			 server_retire(queue, flags->after || flags->retries, &err) < 0 ||
 			 job_queue_add(queue, adding.facts, adding.files, FILES, id, &err) < 0)
 			status = output_failure(EXIT_FAILED, &err);
 	}

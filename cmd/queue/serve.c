@@ -78,7 +78,7 @@ struct json *queue_serve_view(const struct job_queue *queue)
 	return file_read_json(path, SIZE_MAX / 2);
 }
 
-const struct schedule_policy *queue_serve_policy(const struct job_queue *queue)
+const struct schedule_policy *queue_serve_policy(const struct job_queue *queue, struct error *err)
 {
 	SCOPED_FREE char *path = path_join(queue->journal.dir, QUEUE_POLICY_FILE);
 	SCOPED_BUF struct buf name = { 0 };
@@ -87,6 +87,7 @@ const struct schedule_policy *queue_serve_policy(const struct job_queue *queue)
 		return (const void *)schedule_policies.entries[0];
 	if (name.length)
 		name.data[strcspn(name.data, " \r\n")] = '\0';
+	error_file(err, path, "names no policy; set one with `dstrain queue policy NAME`");
 	return (const void *)registry_find(&schedule_policies, buf_text(&name));
 }
 
@@ -227,7 +228,7 @@ static struct queue_decision decide_all(struct server *server)
 					   .jobs = xcalloc(queue->count + 1,
 							   sizeof(*decision.jobs)),
 					   .count = queue->count,
-					   .policy = queue_serve_policy(queue),
+					   .policy = queue_serve_policy(queue, IGNORE_ERROR),
 					   .pause_s = PAUSE_S,
 					   .now = clock_wall() };
 

@@ -19,7 +19,7 @@ void queue_serve_start(struct job_queue *queue);
  * frees. */
 struct json *queue_serve_view(const struct job_queue *queue);
 /* Returns NULL if the policy's file is damaged. The server then uses the default. */
-const struct schedule_policy *queue_serve_policy(const struct job_queue *queue);
+const struct schedule_policy *queue_serve_policy(const struct job_queue *queue, struct error *err);
 
 bool server_is_active(const struct job_queue *queue);
 /*

@@ -194,13 +194,6 @@ static void print_left_out(struct table *table, const struct json *result, const
 		table_add_pair(table, key, "%s (%s)", rows, reason);
 }
 
-static void print_model_file(struct table *table, const struct json *result,
-			     unsigned long long step)
-{
-	table_add_pair(table, "model file", "%s/" RUNDIR_CHECKPOINTS "/step-%llu/model.safetensors",
-		       json_get_text(result, "run_dir"), step);
-}
-
 void summary_add_steps(struct table *table, const struct json *facts)
 {
 	unsigned long long step = json_get_count(facts, "step", 0),
@@ -226,13 +219,17 @@ void summary_add_steps(struct table *table, const struct json *facts)
 	print_traffic(table, facts);
 }
 
-/* Prints where the program's own files are. */
-static void print_outputs(struct table *table, const struct json *result)
+void summary_add_files(struct table *table, const struct json *result)
 {
 	const struct json *outputs = json_get(result, "outputs"),
 			  *models = json_get(outputs, "models");
 	const char *dir = json_get_text(result, "run_dir");
+	uint64_t best = best_get_json(result).step;
+	unsigned long long step = best ? best : json_get_count(result, "checkpoint_step", 0);
 
+	if (step && json_get_count(result, "parameters", 0))
+		table_add_pair(table, "model file",
+			       "%s/" RUNDIR_CHECKPOINTS "/step-%llu/model.safetensors", dir, step);
 	for (size_t i = 0; i < json_size(models); i++)
 		table_add_pair(table, i ? "" : "saved model", "%s/" RUNDIR_OUTPUTS "/%s", dir,
 			       json_text(json_at(models, i)));
@@ -258,9 +255,7 @@ static void print_command(const struct json *result)
 	print_plan(&table, result);
 	print_decision(&table, result);
 	print_estimates(&table, result);
-	if (json_get_count(result, "checkpoint_step", 0))
-		print_model_file(&table, result, json_get_count(result, "checkpoint_step", 0));
-	print_outputs(&table, result);
+	summary_add_files(&table, result);
 	table_add_pair(&table, "logs", "%s/" RUNDIR_LOGS, json_get_text(result, "run_dir"));
 	output_table(&table);
 }
@@ -283,7 +278,7 @@ static void print_trained(struct table *table, const struct json *result)
 			       speed.text);
 }
 
-/* Prints the model that eval, predict and export use, with its scores. */
+/* Prints the scores of the model that eval, predict and export use. */
 static void print_model(struct table *table, const struct json *result)
 {
 	struct best best = best_get_json(result);
@@ -299,8 +294,6 @@ static void print_model(struct table *table, const struct json *result)
 			"step %llu, selected by validation %s; scores below are for this model",
 			(unsigned long long)best.step, by);
 	scores_add_rows(table, json_get(result, "model"), json_get(result, "initial"), "test loss");
-	print_model_file(table, result,
-			 best.step ? best.step : json_get_count(result, "checkpoint_step", 0));
 }
 
 static void print_training(const struct json *result)
@@ -315,7 +308,7 @@ static void print_training(const struct json *result)
 		table_add_pair(&table, "trained", "by the script's own loop, in %s, on %llu rank%s",
 			       units_show_seconds(json_get_real(result, "elapsed_s", 0)).text,
 			       world, world == 1 ? "" : "s");
-		print_outputs(&table, result);
+		summary_add_files(&table, result);
 		output_table(&table);
 		return;
 	}
@@ -330,7 +323,7 @@ static void print_training(const struct json *result)
 	print_traffic(&table, result);
 	print_estimates(&table, result);
 	print_model(&table, result);
-	print_outputs(&table, result);
+	summary_add_files(&table, result);
 	output_table(&table);
 }
 

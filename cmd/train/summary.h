@@ -41,6 +41,7 @@ struct json *summary_of_complete(const struct summary *summary, bool *is_stored)
 void summary_print(const struct json *result, bool epochs);
 /* Adds the model, steps, times and traffic of a command, from its result or its status. */
 void summary_add_steps(struct table *table, const struct json *facts);
+void summary_add_files(struct table *table, const struct json *result); /* the model and outputs */
 /* Logs why the run ended early and how to resume it. For a completed run, warns if the model does
  * not beat the baseline. */
 void summary_log(const struct json *result);

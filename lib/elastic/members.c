@@ -16,6 +16,7 @@
 #include "lib/rundir/rundir.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
+#include "lib/system/stop.h"
 
 #define CALM_S	    30.0 /* a loss sooner after the last one, or after a return, is a repeated one */
 #define WAIT_S	    10.0 /* a host with repeated losses is left out for this time, then twice it ... */
@@ -389,9 +390,10 @@ static bool has_failed(const struct elastic_member *member, struct error *err)
 	       !reconnect_owned(member->lost);
 }
 
+/* A stop interrupts the connections, which is no fault of their hosts. */
 void members_announce(struct members *members)
 {
-	for (size_t i = 0; i < members->count; i++) {
+	for (size_t i = 0; i < members->count && !stop_signal(); i++) {
 		struct elastic_member *member = &members->entries[i];
 		struct error err;
 

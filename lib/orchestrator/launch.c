@@ -457,7 +457,7 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		if (launch->handover.is_done)
 			return SUPERVISE_DONE;
 		if (stop_signal()) {
-			error_set(err, "aborted");
+			error_set(err, "aborted by a request to stop while the workers started");
 			end = SUPERVISE_ABORTED;
 		} else if (start->lost) {
 			end = SUPERVISE_LOST;

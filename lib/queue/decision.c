@@ -101,6 +101,7 @@ static void add_job(struct pool *pool, size_t i, size_t most, bool crowded)
 	pool->members[pool->count++] = i;
 	*added = (struct schedule_job){
 		.name = job->name,
+		.id = job->id,
 		.submitted = job->submitted,
 		.service_s = queue_job_service_s(job),
 		.waited_s = has ? job->waited_s : now - job->changed,

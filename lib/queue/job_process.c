@@ -215,7 +215,7 @@ static struct json *result_of(const struct queue_job *job)
 	return result;
 }
 
-/* Runs the command of --notify if the job will not be retried. */
+/* Logs why the job waits again, or else runs the command of --notify. */
 static void notify_end(struct job_queue *queue, unsigned id)
 {
 	const struct queue_job *job;
@@ -223,6 +223,8 @@ static void notify_end(struct job_queue *queue, unsigned id)
 
 	job_queue_read(queue, IGNORE_ERROR);
 	job = job_queue_find(queue, id);
+	if (job && job->state == QUEUE_WAITING && !job->aborted && !job->held && job->why)
+		log_info("the queue has paused this job: %s", job->why);
 	if (!job || (job->state != QUEUE_DONE && job->state != QUEUE_FAILED) ||
 	    !json_get_text(job->facts, "notify"))
 		return;

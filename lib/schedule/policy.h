@@ -18,7 +18,8 @@ enum { SCHEDULE_TURNS = 4 };
 
 /* A job that has been submitted and has not finished. */
 struct schedule_job {
-	const char *name;  /* for schedule_reason */
+	const char *name; /* for schedule_reason, like `id` */
+	unsigned id;
 	double submitted;  /* submission time in seconds, on a clock common to all jobs */
 	double service_s;  /* attained service: slots multiplied by seconds */
 	double waited_s;   /* length of its current or last wait for slots */

@@ -57,7 +57,7 @@ static void explain_waiting(struct buf *out, const size_t *slots, const struct s
 	else
 		buf_addf(out, "but none is free");
 	if (ahead && job->least <= env->slots + env->lent)
-		buf_addf(out, "; %s %s", ahead->name ? ahead->name : "another job",
+		buf_addf(out, "; job %u (%s) %s", ahead->id, ahead->name,
 			 why_ahead(env, ahead, job));
 }
 

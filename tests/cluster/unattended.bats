@@ -109,6 +109,8 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	assert_line --partial "'h1' coordinates the run and has its only copy"
 	assert_undisturbed run
 	assert_hosts_clean
+	run -0 user status run
+	assert_line --regexp '^model file +.*/run/checkpoints/step-[0-9]+/model.safetensors$'
 }
 
 @test "--detach prints the run directory, even if the run finishes at once" {
@@ -157,7 +159,7 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	run user resume --from h2 other
 	assert_failure 2
 	assert_output --partial "h2 has no unattended run named 'other'; it has run ("
-	user resume --from h2 run --detach
+	user resume --from h2 run --detach --orphans 1h
 	grep -q 'no machine has followed the run for 2' runs/run/logs/coordinator.log
 	user stop runs/run
 	assert_undisturbed runs/run

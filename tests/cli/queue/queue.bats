@@ -94,6 +94,10 @@ add_once() { # NAME
 	echo nonsense >state/dstrain/queue/policy
 	run -1 queue policy
 	assert_output --partial "names no policy"
+	run -1 queue add -- true
+	assert_output --partial "names no policy"
+	run -0 queue
+	assert_output --partial "the queue uses its default policy"
 	assert_equal "$(queue policy fifo)" fifo
 }
 

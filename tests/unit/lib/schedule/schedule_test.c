@@ -50,13 +50,14 @@ static void who_has_had_least_goes_first(void **state)
 		  .least = 4,
 		  .most = 4,
 		  .now = 4 },
-		{ .name = "new", .submitted = 9, .service_s = 0, .least = 4, .most = 4 },
+		{ .name = "new", .id = 2, .submitted = 9, .service_s = 0, .least = 4, .most = 4 },
 	};
 	const struct schedule_env env = { .jobs = jobs, .job_count = 2, .slots = 7 };
 
 	(void)state;
 	assert_slots(&env, (const size_t[]){ 0, 4 });
-	assert_reason(&env, 0, "needs 4 slots, but only 3 are free; new has used less slot time");
+	assert_reason(&env, 0,
+		      "needs 4 slots, but only 3 are free; job 2 (new) has used less slot time");
 }
 
 static void free_slots_go_where_they_save_most(void **state)
