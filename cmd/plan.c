@@ -9,8 +9,6 @@
 #include "cmd/cli/layout_text.h"
 #include "cmd/cli/output.h"
 #include "cmd/commands.h"
-#include "cmd/plan/plan_auto.h"
-#include "cmd/plan/plan_candidates.h"
 #include "cmd/plan/query.h"
 #include "cmd/planning/mesh_layout.h"
 #include "cmd/planning/network.h"
@@ -228,9 +226,8 @@ static int read_recipe(struct query *query, const char *path)
 
 static const struct query_report *report_of(const struct query *query)
 {
-	const struct query_report *report = plan_auto_report(&query->load.job);
 
-	return report ? report : &plan_candidates_report;
+	return job_adapts(&query->load.job) ? &plan_auto_report : &plan_candidates_report;
 }
 
 /* Prints the candidates, the chosen one first. */

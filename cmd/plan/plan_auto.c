@@ -1,5 +1,5 @@
 /* Prints the decision that `--auto` would make on a network, and its alternatives. */
-#include "cmd/plan/plan_auto.h"
+#include "cmd/plan/query.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -8,7 +8,6 @@
 #include "cmd/cli/flags.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
-#include "cmd/plan/query.h"
 #include "cmd/train/auto/decisions.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
@@ -181,12 +180,7 @@ static void print_diagram(const struct query *query)
 	query_print_diagram(query, &pattern, NULL);
 }
 
-const struct query_report *plan_auto_report(const struct job *job)
-{
-	static const struct query_report report = { .print_diagram = print_diagram,
-						    .table = fill_table,
-						    .print_choice = print_choice,
-						    .add_json = add_json };
-
-	return job_adapts(job) ? &report : NULL;
-}
+const struct query_report plan_auto_report = { .print_diagram = print_diagram,
+					       .table = fill_table,
+					       .print_choice = print_choice,
+					       .add_json = add_json };

@@ -1,5 +1,5 @@
 /* The output of `dstrain plan` for a run with a fixed plan. */
-#include "cmd/plan/plan_candidates.h"
+#include "cmd/plan/query.h"
 
 #include <math.h>
 #include <stdio.h>

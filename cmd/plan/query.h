@@ -36,6 +36,8 @@ struct query_report {
 	void (*add_json)(struct json *to, const struct query *query);
 };
 
+extern const struct query_report plan_auto_report, plan_candidates_report;
+
 bool query_is_reference(const struct plan *plan); /* the baseline: a ring in rank order */
 double query_gain(const struct query *query);	  /* speed-up of the best plan over the baseline */
 /* Prints a line, which is wrapped at the terminal's width without --all. */

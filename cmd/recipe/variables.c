@@ -11,6 +11,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/config/variable.h"
+#include "lib/config/words.h"
 #include "lib/hosts/hosts.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -169,12 +170,8 @@ static void launcher_add_defaults(struct opt_texts *variables)
 		xasprintf("%s%s/accelerate/default_config.yaml", base, home ? "" : "/huggingface");
 	SCOPED_BUF struct buf text = { 0 };
 
-	if (file_read(&text, path, CONFIG_BYTES, IGNORE_ERROR) == 0) {
-		SCOPED_FREE char *entry =
-			xasprintf("DSTRAIN_ACCELERATE_CONFIG=%s", buf_text(&text));
-
-		opt_texts_add(variables, entry);
-	}
+	if (file_read(&text, path, CONFIG_BYTES, IGNORE_ERROR) == 0)
+		words_add(variables, "DSTRAIN_ACCELERATE_CONFIG=%s", buf_text(&text));
 }
 
 int variables_resolve(struct opt_texts *out, const struct job_load *load, struct error *err)
