@@ -122,6 +122,7 @@ trains_on() { # RUN HOST
 	kill -9 "$server"
 	assert_equal "$(queue reclaim 2 | xargs)" 'h2 h3'
 	no_worker_on h3
+	until_true grep -q 'the queue has paused this job: h3 is being reclaimed' state/dstrain/queue/jobs/2/log
 	queue lend h2
 	until_true has_steps rigid "$(($(grep -c '"kind":"step"' rigid/metrics.jsonl) + 2))"
 	assert_equal "$(grep -ho '"kind":"step","step":[0-9]*' rigid/metrics.jsonl | sort | uniq -d)" ''
