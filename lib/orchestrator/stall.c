@@ -16,9 +16,10 @@
 
 #define IDLE_S	 30.0 /* time without progress after which all ranks log their stacks */
 #define ANSWER_S 5.0
-#define GRACE_S	 3.0 /* ranks are asked so long before the end of the grace period */
-#define STEP_S	 5.0 /* time after a script's step that counts as training */
-#define FILE_S	 1.5 /* longest time between two files of a save */
+#define GRACE_S	 3.0  /* ranks are asked so long before the end of the grace period */
+#define STEP_S	 5.0  /* time after a script's step that counts as training */
+#define FILE_S	 1.5  /* longest time between two files of a save */
+#define BEAT_S	 15.0 /* for which a heartbeat shows a save, as a busy host may delay the next */
 #define SHOW_S	 5.0
 
 enum { PLACES_SHOWN = 8 };
@@ -270,7 +271,7 @@ bool stall_follow_stop(struct watch *w)
 	bool waits = halt->holding && halt->patient && stop_signal();
 
 	for (size_t i = 0; i < w->s->count; i++)
-		if (w->s->channels[i].beat.writes && w->s->channels[i].last_received > now - FILE_S)
+		if (w->s->channels[i].beat.writes && w->s->channels[i].last_received > now - BEAT_S)
 			stop->wrote = now;
 	if (!halt->holding) {
 		*stop = (struct watch_stop){ .began = now, .shown = now, .wrote = stop->wrote };

@@ -52,6 +52,15 @@ static void only_the_time_between_saves_counts(void **state)
 	}
 }
 
+static void a_late_heartbeat_does_not_interrupt_a_save(void **state)
+{
+	(void)state;
+	w.stop.wrote = channel.last_received = clock_now() - 100;
+	assert_false(stall_follow_stop(&w));
+	w.stop.wrote = channel.last_received = clock_now() - 4;
+	assert_true(stall_follow_stop(&w));
+}
+
 static void a_transfer_is_awaited_until_it_stalls(void **state)
 {
 	(void)state;
@@ -93,6 +102,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(only_the_time_between_saves_counts, stop_while_writing),
+		cmocka_unit_test_setup(a_late_heartbeat_does_not_interrupt_a_save,
+				       stop_while_writing),
 		cmocka_unit_test_setup(a_transfer_is_awaited_until_it_stalls, stop_while_writing),
 		cmocka_unit_test_setup(a_script_that_trains_on_is_not_awaited, stop_while_writing),
 		cmocka_unit_test_setup(sigterm_ends_the_wait_but_an_interrupt_does_not,
