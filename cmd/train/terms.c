@@ -40,6 +40,7 @@ void terms_remove(const struct rundir *rundir)
 {
 	run_file_remove(rundir->path, RUNDIR_ELASTIC);
 	run_file_remove(rundir->path, RUNDIR_POOL);
+	run_file_remove(rundir->path, RUNDIR_FORMER);
 	run_file_remove(rundir->path, RUNDIR_ORPHANS);
 }
 

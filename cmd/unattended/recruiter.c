@@ -80,12 +80,10 @@ static int recruit(struct recruiter *recruiter, const char *name, struct error *
 {
 	SCOPED(hosts_release) struct hosts hosts = visit_hosts(recruiter->rundir->path);
 	SCOPED_JSON struct json *request = control_client_request("invitation"), *invitation = NULL;
-	size_t i = 0;
-	int lacks = 0;
+	const struct host *host = visit_host_named(&hosts, name);
+	int lacks = host ? lacks_keeper(recruiter, host, err) : 0;
 
-	while (i < hosts.count && strcmp(hosts.entries[i].name, name) != 0)
-		i++;
-	if (i == hosts.count || (lacks = lacks_keeper(recruiter, &hosts.entries[i], err)) <= 0)
+	if (lacks <= 0)
 		return lacks;
 	if (!recruiter->train && load_run(recruiter, err) < 0) {
 		recruiter->stop = 1;
@@ -96,7 +94,7 @@ static int recruit(struct recruiter *recruiter, const char *name, struct error *
 		return -1;
 	return handover_join(&(struct handover_join){ recruiter->train, recruiter->record,
 						      invitation, &recruiter->stop },
-			     &hosts.entries[i], err);
+			     host, err);
 }
 
 /* Thread function. */
@@ -166,22 +164,31 @@ int recruiter_resize(void *recruiter, const struct json *question, struct error 
 	struct members members = { .lists = &(struct members_list){ .hosts = known },
 				   .list_count = 1 };
 	struct json *list = json_add_array(request, "members");
+	const char *coordinator = json_get_text(own->record, "coordinator");
 	SCOPED_FREE struct host *hosts = NULL;
-	SCOPED_BUF struct buf pool = { 0 };
+	SCOPED_BUF struct buf pool = { 0 }, former = { 0 };
+	struct hosts next;
 
 	if (spec && network_flags_hosts(&given, spec, err) < 0)
 		return -1;
-	hosts = members_complete(&members, &given, spec && !file_exists(spec)).entries;
+	next = members_complete(&members, &given, spec && !file_exists(spec));
+	hosts = next.entries;
 	for (size_t i = 0; i < given.count; i++) {
 		if (hosts[i].local)
 			return error_set(err, "this machine cannot train in an unattended run");
 		record_add_host(list, &hosts[i]);
 	}
-	if (!(reply = visit_ask(&known, own->record, request, err)))
+	/* New settings that do not lead to the coordinator are refused. */
+	reply = visit_ask(visit_host_named(&next, coordinator) ? &next : &known, own->record,
+			  request, err);
+	if (!reply)
 		return -1;
 	record_resize(dir, request);
-	hosts_print(&(struct hosts){ hosts, .count = given.count }, &pool);
-	if (spec && rundir_write(own->rundir, RUNDIR_POOL, pool.data, pool.length, err) < 0)
+	hosts_print(&next, &pool);
+	hosts_print(&known, &former);
+	if (spec &&
+	    (rundir_write(own->rundir, RUNDIR_FORMER, former.data, former.length, err) < 0 ||
+	     rundir_write(own->rundir, RUNDIR_POOL, pool.data, pool.length, err) < 0))
 		return -1;
 	if (!terms)
 		return 0;

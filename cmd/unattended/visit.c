@@ -44,16 +44,29 @@ static int run_script(const struct visit *visit, const char *script, struct buf 
 	return ssh_run(visit->session.ssh, &command, output, err);
 }
 
+const struct host *visit_host_named(const struct hosts *hosts, const char *name)
+{
+	for (size_t i = 0; i < hosts->count; i++)
+		if (strcmp(hosts->entries[i].name, name) == 0)
+			return &hosts->entries[i];
+	return NULL;
+}
+
 struct hosts visit_hosts(const char *run_dir)
 {
-	SCOPED(hosts_release) struct hosts training = { 0 };
+	static const char *const newest_first[] = { RUNDIR_POOL, RUNDIR_FORMER, RUNDIR_HOSTS };
 	struct hosts all = { 0 };
 
-	run_file_hosts(&all, run_dir, RUNDIR_POOL, IGNORE_ERROR);
-	run_file_hosts(&training, run_dir, RUNDIR_HOSTS, IGNORE_ERROR);
-	all.entries = xrealloc(all.entries, all.count + training.count, sizeof(*all.entries));
-	while (training.count > 0)
-		all.entries[all.count++] = training.entries[--training.count];
+	for (size_t i = 0; i < ARRAY_SIZE(newest_first); i++) {
+		SCOPED(hosts_release) struct hosts some = { 0 };
+
+		run_file_hosts(&some, run_dir, newest_first[i], IGNORE_ERROR);
+		for (size_t k = 0; k < some.count; k++)
+			if (!visit_host_named(&all, some.entries[k].name)) {
+				ARRAY_APPEND(all.entries, all.count, some.entries[k]);
+				some.entries[k] = (struct host){ 0 };
+			}
+	}
 	return all;
 }
 
@@ -66,9 +79,7 @@ int visit_begin(struct visit *visit, const struct hosts *hosts, const char *name
 		"printf '%s\\n' \"${d##*/} $(head -n 1 \"$d/" STORE_NAME "\")\"; done";
 	struct host_session *session = &visit->session;
 
-	for (size_t i = 0; i < hosts->count; i++)
-		if (strcmp(hosts->entries[i].name, name) == 0)
-			session->host = &hosts->entries[i];
+	session->host = visit_host_named(hosts, name);
 	if (!session->host && network_flags_hosts(&visit->own, name, err) < 0)
 		return -1;
 	session->host = session->host ? session->host : visit->own.entries;

@@ -22,8 +22,9 @@ struct visit {
 	double idle_s; /* see store_idle */
 };
 
-/* Reads all hosts of a run directory, including spare ones. The caller releases them. */
+/* Reads all hosts of a run, including spare and removed ones. The caller releases them. */
 struct hosts visit_hosts(const char *run_dir);
+const struct host *visit_host_named(const struct hosts *hosts, const char *name); /* or NULL */
 /* Connects to the host of that name in `hosts`, or else as SSH knows it, and lists its stores.
  * `hosts` is borrowed until visit_end. A signal interrupts this. */
 int visit_begin(struct visit *visit, const struct hosts *hosts, const char *name,

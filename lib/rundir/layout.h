@@ -16,8 +16,9 @@
 #define RUNDIR_DIAGRAM	   "network.txt"  /* the racks and groups, for `dstrain status` */
 #define RUNDIR_ELASTIC	   "elastic.json" /* options of an elastic run */
 #define RUNDIR_POOL	   "pool.yaml"	  /* all of its hosts, including excluded ones */
-#define RUNDIR_SNAPSHOTS   "snapshots"	  /* see lib/provision/code_snapshot.h */
-#define RUNDIR_ENVIRONMENT "environment"  /* see lib/provision/environment/home.py */
+#define RUNDIR_FORMER	   "former.yaml" /* its hosts before the last resize, if it is unattended */
+#define RUNDIR_SNAPSHOTS   "snapshots"	 /* see lib/provision/code_snapshot.h */
+#define RUNDIR_ENVIRONMENT "environment" /* see lib/provision/environment/home.py */
 
 /* Its results. */
 #define RUNDIR_CHECKPOINTS "checkpoints"

@@ -177,17 +177,18 @@ begin_reader() {
 		--env TOKEN --set "inputs=$BATS_TEST_TMPDIR/input" "$@" -- sh read.sh "$BATS_TEST_TMPDIR/input")
 }
 
-has_read() { # RANK COUNT
-	[ "$(grep -c '^read first 12 ' "run/logs/rank-$1.log")" -eq "$2" ]
+has_read() { # RANK COUNT WORLD
+	[ "$(grep -c "^read first 12 of $3" "run/logs/rank-$1.log")" -ge "$2" ]
 }
 
 @test "a rebooted host returns with the original inputs and secrets" {
 	begin_reader
-	until_true has_read 2 1
+	until_true has_read 1 1 3
+	until_true has_read 2 1 3
 	echo second >input
 	reboot_host h2
-	until_true has_read 2 2
-	until_true has_read 1 3
+	until_true has_read 2 2 3
+	until_true has_read 1 2 3
 	run -1 grep -rlI secret-value run "$LAB_DIR/$LAB_NAME"/hosts/*/home/.cache
 	user stop run
 	assert_idle
@@ -196,17 +197,17 @@ has_read() { # RANK COUNT
 # bats test_tags=extended
 @test "a later follower takes a rebooted host back, unless the inputs have changed" {
 	begin_reader
-	until_true has_read 2 1
+	until_true has_read 2 1 3
 	end_follower
 	reboot_host h3
 	TOKEN=secret-value user status run
-	until_true has_read 2 2
+	until_true has_read 2 2 3
 	end_follower
 	echo second >input
 	reboot_host h3
 	TOKEN=secret-value user status run
 	until_true grep -q 'hosts cannot join until' run/logs/orchestrator.log
-	until_true has_read 0 4
+	until_true has_members 'h1 h2'
 	user stop run
 }
 
@@ -215,7 +216,7 @@ has_read() { # RANK COUNT
 	keep_priority h2 h3
 	touch "$(home_of h2)/slow" "$(home_of h3)/.dstrain-busy"
 	begin_reader --set model.max_restarts=0
-	until_true has_read 1 1
+	until_true has_read 1 1 2
 	end_follower
 	until_true has_members 'h1 h2'
 	touch "$(home_of h2)/.dstrain-busy"
@@ -248,6 +249,21 @@ has_read() { # RANK COUNT
 	until_true has_members 'h2 h3'
 	user stop run
 	assert_equal "$(json 'it["ranks"]' <run/elastic.json) $(json 'it["hosts"]' <run/result.json)" '2 2'
+	assert_idle
+}
+
+@test "resize takes new SSH settings, keeps those of removed hosts, and refuses to lose the coordinator" {
+	sed '/^  h3:/d; s/^  h2:/  second:/' hosts.yaml >two.yaml
+	echo 'hosts: {h1: {port: 2222}}' >wrong.yaml
+	echo 'hosts: {h1: {}}' >hosts.yaml
+	begin_reader
+	run -1 user resize run --hosts wrong.yaml
+	user resize run --hosts two.yaml
+	cp wrong.yaml run/hosts.yaml # as if the original settings no longer worked
+	user resize run --hosts h1
+	user resize run --hosts h1,second
+	until_true has_read 1 1 2
+	user stop run
 	assert_idle
 }
 
