@@ -211,11 +211,19 @@ compressed() { # RATE [FLAGS]
 	cmp before run/plan.json
 }
 
-@test "an interrupt ends the measurement immediately, and leaves nothing behind" {
-	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run --set sync=auto \
+# The measurement cannot end, because its last part times a script that never takes a step.
+begin_probe() {
+	mkdir idle
+	echo 'import time; time.sleep(9999)' >idle/train.py
+	echo 'model: {script: train.py, python: /usr/bin/python3}' >idle/recipe.yaml
+	(exec lab run -- "$DSTRAIN" run idle/recipe.yaml --hosts hosts.yaml --run-dir run --set sync=auto \
 		--set plan.probe_seconds=600s --links probe >out 2>&1 3>&-) &
 	pid=$!
 	until_true grep -q 'probe: ' out
+}
+
+@test "an interrupt ends the measurement immediately, and leaves nothing behind" {
+	begin_probe
 	kill -INT $pid
 	status=0
 	wait $pid || status=$?
@@ -228,10 +236,7 @@ compressed() { # RATE [FLAGS]
 @test "a run that measures links can be seen, and stopped from elsewhere" {
 	local -x XDG_STATE_HOME=$PWD/state # ps would wait for the suspended runs of other tests
 
-	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts hosts.yaml --run-dir run --set sync=auto \
-		--set plan.probe_seconds=600s --links probe >out 2>&1 3>&-) &
-	pid=$!
-	until_true grep -q 'probe: ' out
+	begin_probe
 	run "$DSTRAIN" status run --json
 	assert_success
 	assert_line --partial '"state": "probing"'

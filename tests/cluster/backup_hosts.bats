@@ -138,11 +138,15 @@ bytes() { # rx|tx HOST
 
 @test "a save with a part on a lost host is restored only once that host is back" {
 	cat >work.sh <<-'END'
-		save() { mkdir step-$1; echo $1 >step-$1/rank$RANK.pt; [ $RANK = 1 ] || echo $1 >latest.txt; }
+		save() { mkdir -p step-$1; echo $1 >step-$1/rank$RANK.pt; [ $RANK = 1 ] || echo $1 >latest.txt; }
 		[ ! -e latest.txt ] || exec echo step-$(cat latest.txt)/*
+		# Only the first save is copied, so it stays open until both ranks have written their parts.
+		mkdir step-1
+		exec 7>step-1/rank$RANK.pt
+		save 1
 		echo ready
 		until rm /tmp/begin 2>/dev/null; do sleep 0.05; done
-		save 1
+		exec 7>&-
 		until rm /tmp/seen 2>/dev/null; do sleep 0.05; done
 		save 2
 		echo saved

@@ -79,6 +79,7 @@ end_training() {
 # bats test_tags=extended
 @test "training goes on without a host that its owner needs" {
 	sed -i 's/h2: {/&owner: {}, /' hosts.yaml
+	keep_priority h2
 	start_training
 	lab exec h2 touch /root/.dstrain-busy
 	wait_for 300 has_ranks "3 2" || { cat said && false; }

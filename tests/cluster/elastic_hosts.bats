@@ -52,10 +52,10 @@ trains_on() { # RUN HOST
 @test "no step is lost when an owner returns and a spare host takes over" {
 	echo 'hosts: {h1: {owner: {}}}' >hosts.yaml
 	echo 'hosts: {h1: {owner: {}}, h2: {}}' >both.yaml
+	keep_priority h1
 	begin owned 20 "${steady[@]}" --ranks 1
 	user resize owned --hosts both.yaml
 	lab exec h1 touch /root/.dstrain-busy
-	# The worker on h1 has the lowest priority, so a busy machine delays its last step.
 	wait_for 300 trains_on owned h2 || { cat owned.out && false; }
 	until_true grep -q "'h1' is reserved for its local user" owned.out
 	lab exec h1 rm /root/.dstrain-busy

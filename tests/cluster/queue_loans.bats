@@ -35,6 +35,16 @@ add() { # [FLAGS]
 	queue add recipe.yaml --hosts h1 --set train.steps=1000000 --set train.eval_every=0 --set fault.compute=100ms "$@"
 }
 
+# Sets $server. The journal's lock keeps the server from being suspended while it holds that lock.
+suspend_server() {
+	read -r server _ <state/dstrain/queue/serve.lock.holder
+	{
+		flock 7
+		kill -STOP "$server"
+		until_true grep '^State:.T' "/proc/$server/status"
+	} 7>>state/dstrain/queue/lock
+}
+
 trains_on() { # RUN HOST
 	grep '"kind":"members"' "$1/metrics.jsonl" | tail -n 1 | grep "\"$2\""
 }
@@ -100,8 +110,6 @@ trains_on() { # RUN HOST
 }
 
 @test "a reclaim shrinks a job before it pauses another, and survives a killed server" {
-	local server
-
 	add --ranks 1..2 --run-dir elastic
 	until_true shows 'training +1 of 1'
 	queue lend h2
@@ -115,8 +123,7 @@ trains_on() { # RUN HOST
 	refute grep '"yield"' "$journal"
 	assert_equal "$(lab exec h2 find /tmp/dstrain-slots -name 'claim,*')" ''
 
-	read -r server _ <state/dstrain/queue/serve.lock.holder
-	kill -STOP "$server"
+	suspend_server
 	run -1 queue reclaim 2 --timeout 0.1s --json
 	assert_output --partial 'job 2 has not left it yet'
 	kill -9 "$server"
@@ -157,12 +164,12 @@ trains_on() { # RUN HOST
 	queue lend h2
 	add --ranks 1 --orphans 10m --run-dir out
 	until_true has_steps out 2
-	kill -STOP "$(cut -d ' ' -f 1 state/dstrain/queue/serve.lock.holder)"
+	suspend_server
 	kill -9 "$("$DSTRAIN" status out --json | sed -nE 's/^  "pid": ([0-9]+),/\1/p')"
 	until_true grep '"orphans":true' "$journal"
 	refute no_worker_on h2
 	run queue reclaim 1
-	kill -CONT "$(cut -d ' ' -f 1 state/dstrain/queue/serve.lock.holder)"
+	kill -CONT "$server"
 	assert_success
 	assert_output h2
 	no_worker_on h2

@@ -149,18 +149,23 @@ often=(--unattended --set checkpoint.every=20 --set train.optimizer=adamw)
 	assert_hosts_clean
 }
 
+# Backdates the last request of a follower.
+ends_abandoned() {
+	lab exec h1 sh -c 'touch -d yesterday /root/.cache/dstrain/runs/*/.dstrain-name' && all_ended
+}
+
 @test "another machine recovers a run whose directory is gone, after the run has ended" {
-	begin run 1 "${often[@]}" --orphans 2s
+	begin run 1 "${often[@]}" --orphans 1h
 	kill_run "$pid"
 	rm -r run
-	until_true all_ended
+	until_true ends_abandoned
 	run -0 user clean --hosts hosts.yaml
 	assert_output --partial "h2: did not remove the unattended run 'run'"
 	run user resume --from h2 other
 	assert_failure 2
 	assert_output --partial "h2 has no unattended run named 'other'; it has run ("
-	user resume --from h2 run --detach --orphans 1h
-	grep -q 'no machine has followed the run for 2' runs/run/logs/coordinator.log
+	user resume --from h2 run --detach
+	grep -q 'no machine has followed the run for 1' runs/run/logs/coordinator.log
 	user stop runs/run
 	assert_undisturbed runs/run
 	assert_hosts_clean

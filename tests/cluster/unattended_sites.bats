@@ -18,13 +18,12 @@ teardown() {
 	(exec lab run -- "$DSTRAIN" run recipe.yaml --hosts h3,h4,h1 --run-dir run --unattended --set plan.links=none \
 		--set train.steps=300 --set fault.compute=10ms >run.out 2>&1 3>&-) &
 	pid=$!
-	wait_for 120 has_steps run 1
+	wait_for 120 grep -qs "'h1' coordinates the run, and 'h3' keeps a copy" run.out
 	kill_run "$pid"
-	grep -q "'h1' coordinates the run, and 'h3' keeps a copy" run.out
-	grep -q "relaying their traffic through 'h1'" run/logs/coordinator.log
-	until_true no_worker_on h1
+	wait_for 180 no_worker_on h1
 	run -0 user status run
 	assert_line --regexp '^state +done'
+	grep -q "relaying their traffic through 'h1'" run/logs/coordinator.log
 }
 
 @test "a run depends on the starting machine if no host accepts connections" {
