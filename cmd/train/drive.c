@@ -156,7 +156,7 @@ static void drive_report(struct drive *drive)
 		train->hooks.ended(train->hooks.arg, attempt);
 	report.end = attempt->end;
 	report.again = why;
-	report.paused = elastic_is_pausing(train->elastic);
+	report.paused = train->pool && train->pool->pausing;
 	driver_report(&drive->driver, &report);
 	if (why)
 		buf_release(&attempt->launched.supervise.report);

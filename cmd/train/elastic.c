@@ -65,7 +65,6 @@ struct elastic {
 	double stepped;	 /* time of the last step; 0: none yet */
 	double resized;	 /* time of a resize since the hosts were chosen; 0: none */
 	bool resizing;	 /* that resize may still change the hosts */
-	bool pausing;	 /* the attempt has been asked to end for a change of hosts */
 };
 
 static bool is_replicated(const struct train *train)
@@ -150,7 +149,7 @@ static enum supervise_pause elastic_pauses(void *arg, bool defers)
 	pause = driver_pause(&change);
 	if (pause == SUPERVISE_CONTINUE)
 		return pause;
-	elastic->pausing = true;
+	elastic->pool.pausing = true;
 	pause = elastic->keeps ? pause : SUPERVISE_SAVE;
 	set_why(elastic, owner			? xstrdup(owner)
 			 : elastic->resized > 0 ? xstrdup("resize requested")
@@ -161,11 +160,6 @@ static enum supervise_pause elastic_pauses(void *arg, bool defers)
 		 : pause == SUPERVISE_LEAVE ? "finishing the step"
 					    : "saving a checkpoint");
 	return pause;
-}
-
-bool elastic_is_pausing(const struct elastic *elastic)
-{
-	return elastic && elastic->pausing;
 }
 
 /* Writes the hosts and the options to the run directory, for a later resume. */
@@ -352,7 +346,7 @@ void elastic_launch(struct elastic *elastic, struct launch *launch)
 static void elastic_choose(struct elastic *elastic)
 {
 	elastic->resized = 0;
-	elastic->resizing = elastic->pausing = false;
+	elastic->resizing = elastic->pool.pausing = false;
 	elastic->remaining.count = 0;
 	elastic->offered = hosts_slots(&elastic->next);
 	ARRAY_APPEND(elastic->retired, elastic->retired_count, elastic->train->hosts.entries);

@@ -33,8 +33,6 @@ int elastic_change(struct elastic *elastic, const char *range, struct hosts *hos
 void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct error *shortage);
 /* Chooses the hosts and the initial state of the next attempt. */
 void elastic_prepare(struct elastic *elastic, bool inherits);
-/* True if the attempt has been asked to end for a change of hosts. Accepts NULL. */
-bool elastic_is_pausing(const struct elastic *elastic);
 /* Logs and records why another attempt follows this one. `why`: a logged reason, or NULL. */
 void elastic_retry(struct elastic *elastic, struct attempt *attempt, const char *why);
 void elastic_adopt(struct elastic *elastic); /* DRIVER_ADOPT */

@@ -45,6 +45,7 @@ struct train_pool {
 	struct members members;
 	struct hosts former; /* of the last orchestrator */
 	struct supervise_elastic hooks;
+	bool pausing; /* the attempt has been asked to end for a change of hosts */
 };
 
 /* See train_privacy.h. */
