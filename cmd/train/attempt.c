@@ -24,13 +24,16 @@
 #include "lib/config/opt.h"
 #include "lib/elastic/members.h"
 #include "lib/metrics/metrics.h"
+#include "lib/orchestrator/rescue.h"
 #include "lib/protocol/control.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/backlog.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
+#include "lib/system/stop.h"
 #include "lib/system/terminal.h"
+#include "runtime/job/feedback.h"
 #include "runtime/job/job_network.h"
 #include "runtime/job/job_private.h"
 #include "runtime/job/share_rule.h"
@@ -429,6 +432,50 @@ struct progress_totals attempt_totals(const struct attempt *attempt)
 
 	totals.epsilon = fmax(totals.epsilon, attempt->reserved);
 	return totals;
+}
+
+bool attempt_is_replicated(const struct train *train)
+{
+	return feedback_is_replicated(&train->load->job) || train_plan_is_plain(train);
+}
+
+/* Ranks of asynchronous strategies only estimate the global step. The last step is always left to
+ * do, because training ends with it. */
+uint64_t attempt_kept_step(const struct train *train)
+{
+	const struct progress_totals *totals = &train->totals;
+	uint64_t step = survivors_step(&train->survivors, NULL);
+
+	if (step == 0 || !job_strategy(&train->load->job)->async)
+		return step;
+	if (totals->here_s == 0 && step < train->saved_step) /* adopted, but cut off long before */
+		return 0;
+	step = step > totals->step ? step : totals->step;
+	return totals->steps && step >= totals->steps ? totals->steps - 1 : step;
+}
+
+void attempt_save(struct train *train, bool failed)
+{
+	uint64_t step = attempt_kept_step(train);
+	SCOPED(collect_release) struct collect collect = attempt_collect(train);
+	const struct rescue rescue = {
+		&train->survivors,	&collect, train->server, attempt_is_replicated(train), step,
+		train->totals.elapsed_s
+	};
+	struct error err;
+
+	if (step <= train->saved_step)
+		return;
+	collect.likeness.best = train->totals.best;
+	log_info("saving the weights of step %llu", (unsigned long long)step);
+	while (stop_take()) /* only a further signal cancels this */
+		;
+	collect.keep += failed; /* this state may have caused the failure: keep the older ones */
+	if (rescue_run(&rescue, &err) == 0)
+		train->saved_step = step;
+	else
+		log_warn("cannot save the weights of step %llu: %s", (unsigned long long)step,
+			 err.text);
 }
 
 void attempt_release(struct attempt *attempt)

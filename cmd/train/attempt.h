@@ -32,6 +32,10 @@ void attempt_refresh(struct attempt *attempt);
 /* Returns a checkpoint collector for the current recipe and hosts. The caller releases it. */
 struct collect attempt_collect(const struct train *train);
 struct progress_totals attempt_totals(const struct attempt *attempt);
+bool attempt_is_replicated(const struct train *train); /* all ranks have the same weights */
+uint64_t attempt_kept_step(const struct train *train); /* of train->survivors; 0: none */
+/* Writes a checkpoint if the workers that have survived an attempt have newer weights. */
+void attempt_save(struct train *train, bool failed);
 void attempt_release(struct attempt *attempt);
 
 #endif

@@ -386,7 +386,7 @@ int train_launch(struct train *train)
 		case DRIVER_WAIT: drive_wait(&drive); break;
 		case DRIVER_ADOPT: elastic_adopt(train->elastic); break;
 		case DRIVER_SAVE:
-			elastic_save(train,
+			attempt_save(train,
 				     drive.driver.ended && drive.driver.end != SUPERVISE_STOPPED);
 			break;
 		case DRIVER_END: break;

@@ -23,7 +23,6 @@
 #include "lib/hosts/hosts_load.h"
 #include "lib/metrics/metrics.h"
 #include "lib/orchestrator/adoption.h"
-#include "lib/orchestrator/rescue.h"
 #include "lib/provision/outputs/outputs.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/run_file.h"
@@ -32,7 +31,6 @@
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "runtime/job/conflicts.h"
-#include "runtime/job/feedback.h"
 #include "runtime/job/job_parallel.h"
 
 #define SETTLE_S  5.0	/* hosts join no sooner after the last change, as several may come back */
@@ -66,26 +64,6 @@ struct elastic {
 	double resized;	 /* time of a resize since the hosts were chosen; 0: none */
 	bool resizing;	 /* that resize may still change the hosts */
 };
-
-static bool is_replicated(const struct train *train)
-{
-	return feedback_is_replicated(&train->load->job) || train_plan_is_plain(train);
-}
-
-/* Ranks of asynchronous strategies only estimate the global step. The last step is always left to
- * do, because training ends with it. */
-static uint64_t kept_step(const struct train *train)
-{
-	const struct progress_totals *totals = &train->totals;
-	uint64_t step = survivors_step(&train->survivors, NULL);
-
-	if (step == 0 || !job_strategy(&train->load->job)->async)
-		return step;
-	if (totals->here_s == 0 && step < train->saved_step) /* adopted, but cut off long before */
-		return 0;
-	step = step > totals->step ? step : totals->step;
-	return totals->steps && step >= totals->steps ? totals->steps - 1 : step;
-}
 
 /* True while further hosts may soon be ready. A command that lacks a host takes any checkpoint. */
 static bool settles(const struct elastic *elastic, bool defers)
@@ -135,7 +113,7 @@ static enum supervise_pause elastic_pauses(void *arg, bool defers)
 		.removed = members_miss(&elastic->pool.members, training),
 		.settling = settles(elastic, defers),
 		.skips = elastic->remaining.count && clock_now() > elastic->dropped + ABSENT_S,
-		.identical = is_replicated(train) &&
+		.identical = attempt_is_replicated(train) &&
 			     (train_plan_is_plain(train) || !job_compresses(&train->load->job)),
 	};
 	struct hosts next = members_next(&elastic->pool.members, change.next_ranks);
@@ -332,7 +310,7 @@ void elastic_launch(struct elastic *elastic, struct launch *launch)
 		return;
 	launch->survivors = &train->survivors;
 	launch->inherited = elastic->inherited;
-	launch->replicated = is_replicated(train);
+	launch->replicated = attempt_is_replicated(train);
 	launch->saved = train->saved_step == train->restore.step;
 	for (size_t i = 0; i < train->totals.eval_count; i++)
 		launch->evaluated |= train->totals.evals[i].step == train->restore.step;
@@ -495,7 +473,7 @@ void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct
 		facts->ranks = 0;
 		error_set(shortage, "%s", obstacle);
 	}
-	facts->kept = kept_step(elastic->train);
+	facts->kept = attempt_kept_step(elastic->train);
 	facts->unasked = elastic->unasked.count;
 	next = members_next(&elastic->pool.members, facts->ranks);
 	if (facts->ranks && elastic->why && train_layout_fits(elastic->train, &next, shortage) < 0)
@@ -514,7 +492,7 @@ static void choose_start(struct elastic *elastic, bool inherits)
 	free(TAKE(train->restore_dir));
 	elastic->inherited = inherits ? survivors_step(&train->survivors, &train->hosts) : 0;
 	if (elastic->inherited) {
-		train->restore.step = kept_step(train);
+		train->restore.step = attempt_kept_step(train);
 		train->restore.elapsed_s = train->totals.elapsed_s;
 		train->restore.best = train->totals.best;
 		return;
@@ -594,28 +572,6 @@ void elastic_adopt(struct elastic *elastic)
 			set_why(elastic, xstrdup("the orchestrator was restarted"));
 	}
 	free(asked.entries);
-}
-
-void elastic_save(struct train *train, bool failed)
-{
-	uint64_t step = kept_step(train);
-	SCOPED(collect_release) struct collect collect = attempt_collect(train);
-	const struct rescue rescue = { &train->survivors,    &collect, train->server,
-				       is_replicated(train), step,     train->totals.elapsed_s };
-	struct error err;
-
-	if (step <= train->saved_step)
-		return;
-	collect.likeness.best = train->totals.best;
-	log_info("saving the weights of step %llu", (unsigned long long)step);
-	while (stop_take()) /* only a further signal cancels this */
-		;
-	collect.keep += failed; /* this state may have caused the failure: keep the older ones */
-	if (rescue_run(&rescue, &err) == 0)
-		train->saved_step = step;
-	else
-		log_warn("cannot save the weights of step %llu: %s", (unsigned long long)step,
-			 err.text);
 }
 
 void elastic_end(struct elastic *elastic, bool abandoned)

@@ -36,8 +36,6 @@ void elastic_prepare(struct elastic *elastic, bool inherits);
 /* Logs and records why another attempt follows this one. `why`: a logged reason, or NULL. */
 void elastic_retry(struct elastic *elastic, struct attempt *attempt, const char *why);
 void elastic_adopt(struct elastic *elastic); /* DRIVER_ADOPT */
-/* DRIVER_SAVE, if train->survivors have newer weights. Also works for a run that is not elastic. */
-void elastic_save(struct train *train, bool failed);
 /* `abandoned`: workers on hosts that cannot be reached may still hold weights. */
 void elastic_end(struct elastic *elastic, bool abandoned);
 

@@ -118,7 +118,7 @@ static void end_attempt(void *arg, struct attempt *attempt)
 	struct coordinator *coordinator = arg;
 
 	if (!coordinator->train.elastic)
-		elastic_save(&coordinator->train, true);
+		attempt_save(&coordinator->train, true);
 	if (coordinator->owned.text[0] && attempt->end != SUPERVISE_DONE) {
 		attempt->end = SUPERVISE_LOST;
 		attempt->err = coordinator->owned;
