@@ -109,7 +109,7 @@ sent() { # FIRST LAST: the payload of these steps
 
 # bats test_tags=extended
 @test "each kind of strategy continues on the remaining ranks" {
-	for flags in sync=robust sync=ds_sync sync=gossip compress=powersgd \
+	for flags in sync=robust sync=ds_sync sync=dpsgd compress=powersgd \
 		"sync=diloco --set sync.period=4 --set sync.delay=2 --set compress=int8"; do
 		rm -rf run
 		run -0 survive "-H three.yaml --set $flags" 1:10

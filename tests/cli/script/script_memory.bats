@@ -26,9 +26,10 @@ setup() {
 }
 
 # Compares each rank's last peak with its first, which precedes all checkpoints.
-assert_peak_within() { # FACTOR
+assert_peak_within() { # FACTOR [BYTES]: BYTES per parameter are allocated but untouched at the first
 	for log in run/logs/rank-[01].log; do
-		awk -v factor="$1" '$1 == "training" && !first { first = $2 } $1 == "end" { last = $2 }
+		awk -v factor="$1" -v untouched="${2:-0}" '$1 == "training" && !first { first = $2 + untouched }
+			$1 == "end" { last = $2 }
 			END { print first, last; exit !(first > 12 && last > 12 && last <= factor * first) }' "$log"
 	done
 }
@@ -48,5 +49,5 @@ assert_peak_within() { # FACTOR
 # bats test_tags=extended
 @test "saving the state of each rank adds at most a tenth to the peak" {
 	train --quiet --set sync=local_sgd --set sync.period=2
-	assert_peak_within 1.1
+	assert_peak_within 1.1 4 # the mean of the ranks' weights
 }
