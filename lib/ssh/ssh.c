@@ -5,7 +5,6 @@
 #include <math.h>
 #include <poll.h>
 #include <pthread.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,13 +15,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
-#include "lib/base/path.h"
-#include "lib/base/scoped.h"
 #include "lib/base/utf8.h"
-#include "lib/hosts/allocation.h"
-#include "lib/hosts/hosts_load.h"
-#include "lib/hosts/slurm_gpus.h"
-#include "lib/hosts/ssh_client.h"
 #include "lib/ssh/ssh_batch.h"
 #include "lib/ssh/ssh_master.h"
 #include "lib/ssh/ssh_session.h"
@@ -30,50 +23,15 @@
 #include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
-#include "lib/system/thread.h"
-
-enum { KEY_BYTES = 1 << 20 };
 
 /* Backoff between attempts if a server drops connections. */
 #define FIRST_PAUSE_S	0.1
 #define LONGEST_PAUSE_S 2.0
 
-#define FRESH_S 2.0 /* hosts that were just loaded are not resolved again, one by one */
-
-static atomic_flag srun_logged = ATOMIC_FLAG_INIT;
-
-enum { JUMPS = 8 };
-
-enum jump_state { JUMP_OPENING, JUMP_OPEN, JUMP_FAILED };
-
-/* A session to a jump host, which all hosts behind it share. Servers limit concurrent logins, but
- * not the connections forwarded through one session. */
-struct ssh_jump {
-	struct ssh_jump *next; /* under the list's lock, as the next three */
-	bool listed;	       /* others may join */
-	int users;
-	enum jump_state state;
-
-	char *path;	   /* the value of proxy_jump */
-	double patience_s; /* of the host behind it */
-	struct host host;
-	struct ssh *ssh;
-	const struct ssh_jump *outer; /* while opening: the one that needs this one */
-	/* Once it has failed: */
-	struct error err;
-	const char *fallback_reason;
-	bool unclear;
-};
-
-/* The list is global because independent threads connect to the hosts. */
-static pthread_mutex_t jumps_lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t jumps_changed;
-static struct ssh_jump *jumps;
-
 static void library_start(void)
 {
 	libssh2_init(0);
-	clock_cond_init(&jumps_changed);
+	ssh_jump_init();
 }
 
 void ssh_library_start(void)
@@ -194,22 +152,7 @@ static int shake_hands(struct ssh *ssh, struct error *err)
 			 (unsigned)ssh->host->port, ssh_reason(ssh));
 }
 
-/* The settings that name a jump host may match the jump host itself. */
-bool ssh_jumps(const struct host *host)
-{
-	const char *last = host->proxy_jump ? strrchr(host->proxy_jump, ',') : NULL;
-	const char *at;
-
-	if (!host->proxy_jump)
-		return false;
-	last = last ? last + 1 : host->proxy_jump;
-	at = strrchr(last, '@');
-	last = at ? at + 1 : last;
-	return strncmp(last, host->name, strlen(host->name)) != 0 ||
-	       !strchr(":", last[strlen(host->name)]);
-}
-
-static struct ssh *session_new(const struct host *host, struct ssh_wait until)
+struct ssh *ssh_new(const struct host *host, struct ssh_wait until)
 {
 	struct ssh *ssh = xcalloc(1, sizeof(*ssh));
 
@@ -321,169 +264,6 @@ int ssh_reconnect(struct ssh *ssh, struct error *err)
 	return status;
 }
 
-static void leave_list(struct ssh_jump *jump)
-{
-	struct ssh_jump **link = &jumps;
-
-	if (!jump->listed)
-		return;
-	while (*link != jump)
-		link = &(*link)->next;
-	*link = jump->next;
-	jump->listed = false;
-}
-
-static bool is_lost(struct ssh *ssh)
-{
-	bool lost;
-
-	pthread_mutex_lock(&ssh->lock);
-	lost = ssh->stopped;
-	pthread_mutex_unlock(&ssh->lock);
-	return lost;
-}
-
-/* Finds a session with the same path, unless it is lost or is itself waiting for this one. */
-static struct ssh_jump *find_jump(const char *path, const struct ssh_jump *outer)
-{
-	struct ssh_jump *jump = jumps;
-
-	for (const struct ssh_jump *at = outer; at; at = at->outer)
-		if (strcmp(at->path, path) == 0)
-			return NULL;
-	while (jump && strcmp(jump->path, path) != 0)
-		jump = jump->next;
-	if (jump && jump->state == JUMP_OPEN && is_lost(jump->ssh)) {
-		leave_list(jump);
-		return NULL;
-	}
-	return jump;
-}
-
-/* "a,b" means a connection to b through a: b is our jump host, and a is that of b. */
-static int connect_jump(struct ssh_jump *jump, struct ssh_opening *opening, struct error *err)
-{
-	const char *comma = strrchr(jump->path, ',');
-	const struct ssh_jump *outer = opening->jump;
-	const char *config = opening->ssh_config_file;
-	int depth = 0, status;
-
-	for (const struct ssh_jump *at = outer; at; at = at->outer)
-		depth++;
-	if (depth == JUMPS)
-		return error_set(err, "more than %d jump hosts; check for a ProxyJump loop", JUMPS);
-	if (host_target(&jump->host, comma ? comma + 1 : jump->path, config, err) < 0)
-		return error_prefix(err, "proxy_jump");
-	jump->host.patience_s = jump->patience_s;
-	if (comma) {
-		free(jump->host.proxy_jump);
-		jump->host.proxy_jump = xstrndup(jump->path, (size_t)(comma - jump->path));
-	}
-	opening->jump = jump;
-	status = ssh_open(&jump->ssh, &jump->host, opening, err);
-	opening->jump = outer;
-	return status < 0 ? error_prefix(err, "through jump host %s", jump->host.name) : 0;
-}
-
-/* Called with the lock, and returns with it. */
-static void open_jump(struct ssh_jump *jump, struct ssh_opening *opening)
-{
-	int status;
-
-	pthread_mutex_unlock(&jumps_lock);
-	status = connect_jump(jump, opening, &jump->err);
-	pthread_mutex_lock(&jumps_lock);
-	jump->state = status < 0 ? JUMP_FAILED : JUMP_OPEN;
-	jump->outer = NULL;
-	jump->fallback_reason = opening->fallback_reason;
-	jump->unclear = opening->unclear;
-	if (status < 0)
-		leave_list(jump);
-	pthread_cond_broadcast(&jumps_changed);
-}
-
-static struct ssh_jump *jump_new(const struct host *host, const struct ssh_jump *outer)
-{
-	struct ssh_jump *jump = xcalloc(1, sizeof(*jump));
-
-	jump->path = xstrdup(host->proxy_jump);
-	jump->patience_s = host->patience_s;
-	jump->outer = outer;
-	jump->next = jumps;
-	jump->listed = true;
-	jumps = jump;
-	return jump;
-}
-
-/* Waits while another thread connects. */
-static void await_jump(const struct ssh_jump *jump, struct ssh_wait until)
-{
-	while (jump->state == JUMP_OPENING && clock_now() < until.deadline &&
-	       !ssh_is_stopped(until))
-		thread_wait(&jumps_changed, &jumps_lock, clock_now() + SSH_STOP_POLL_S);
-}
-
-/* The last user closes the session. `jump` may be NULL. */
-static void drop_jump(struct ssh_jump *jump)
-{
-	bool last;
-
-	if (!jump)
-		return;
-	pthread_mutex_lock(&jumps_lock);
-	last = --jump->users == 0;
-	if (last)
-		leave_list(jump);
-	pthread_mutex_unlock(&jumps_lock);
-	if (!last)
-		return;
-	ssh_close(jump->ssh);
-	host_release(&jump->host);
-	free(jump->path);
-	free(jump);
-}
-
-/* Shares the session to the last jump host in host->proxy_jump, first connecting through the
- * earlier jump hosts if needed. Thread-safe. */
-static int share_jump(struct ssh_jump **out, const struct host *host, struct ssh_opening *opening,
-		      struct error *err)
-{
-	struct ssh_jump *jump;
-	int status = 0;
-
-	pthread_mutex_lock(&jumps_lock);
-	jump = find_jump(host->proxy_jump, opening->jump);
-	if (jump) {
-		jump->users++;
-		await_jump(jump, opening->until);
-	} else {
-		jump = jump_new(host, opening->jump);
-		jump->users++;
-		open_jump(jump, opening);
-	}
-	if (jump->state == JUMP_FAILED) {
-		*err = jump->err;
-		opening->fallback_reason = jump->fallback_reason;
-		opening->unclear = jump->unclear;
-		status = -1;
-	} else if (jump->state == JUMP_OPENING) {
-		status = error_set(err, ssh_is_stopped(opening->until)
-						? "interrupted"
-						: "timed out waiting for the jump host");
-	}
-	pthread_mutex_unlock(&jumps_lock);
-	if (status < 0)
-		drop_jump(jump);
-	else
-		*out = jump;
-	return status;
-}
-
-struct ssh *ssh_jump_session(const struct ssh_jump *jump)
-{
-	return jump->ssh;
-}
-
 int ssh_open(struct ssh **out, const struct host *host, struct ssh_opening *opening,
 	     struct error *err)
 {
@@ -501,8 +281,8 @@ int ssh_open(struct ssh **out, const struct host *host, struct ssh_opening *open
 		return error_set(err, "libssh2 does not support some SSH options of '%s'",
 				 host->name);
 	}
-	ssh = session_new(host, opening->until);
-	status = ssh_jumps(host) ? share_jump(&ssh->jump, host, opening, err) : 0;
+	ssh = ssh_new(host, opening->until);
+	status = ssh_jumps(host) ? ssh_jump_share(&ssh->jump, host, opening, err) : 0;
 	if (status < 0 || ssh_enter(ssh, err) < 0) {
 		if (ssh->fallback_reason)
 			opening->fallback_reason = ssh->fallback_reason;
@@ -514,191 +294,9 @@ int ssh_open(struct ssh **out, const struct host *host, struct ssh_opening *open
 	return 0;
 }
 
-static int connect_openssh(struct ssh **out, const struct host *host, struct ssh_wait until,
-			   const char *reason, struct error *err)
-{
-	struct ssh *ssh;
-
-	if (!ssh_client_exists())
-		return error_set(
-			err,
-			"%s: %s; this requires the OpenSSH client (ssh), which is not installed",
-			host->name, reason);
-	log_debug("%s: connecting with the OpenSSH client: %s", host->name, reason);
-	ssh = session_new(host, until);
-	if (ssh_master_open(&ssh->master, host, until, err) < 0) {
-		ssh_close(ssh);
-		return error_prefix(err, "%s", host->name);
-	}
-	*out = ssh;
-	return 0;
-}
-
-static int connect_batch(struct ssh **out, const struct host *host, enum host_client client,
-			 struct ssh_wait until, struct error *err)
-{
-	struct ssh *ssh = session_new(host, until);
-
-	if (ssh_batch_open(&ssh->batch, host, client, err) < 0) {
-		ssh_close(ssh);
-		return error_prefix(err, "%s", host->name);
-	}
-	*out = ssh;
-	return 0;
-}
-
-/* Falls back to srun after SSH has failed. True if that succeeds for a host of our Slurm job. */
-static bool use_srun(struct ssh **out, const struct host *host, struct ssh_wait until,
-		     const struct error *failure)
-{
-	if (host->client != HOST_CLIENT_AUTO || ssh_is_stopped(until) ||
-	    !allocation_slots(host->name) ||
-	    connect_batch(out, host, HOST_CLIENT_SRUN, until, IGNORE_ERROR) < 0)
-		return false;
-	log_debug("%s", failure->text);
-	if (!atomic_flag_test_and_set(&srun_logged))
-		log_info("cannot reach the hosts of this Slurm job over SSH; starting workers with "
-			 "srun");
-	return true;
-}
-
-/* Over SSH, workers would see the GPUs of other jobs too, unless the cluster prevents that. */
-static bool prefer_srun(struct ssh **out, const struct host *host, struct ssh_wait until)
-{
-	struct error why;
-
-	if (host->client != HOST_CLIENT_AUTO || !slurm_gpus_allocated(host->name))
-		return false;
-	if (connect_batch(out, host, HOST_CLIENT_SRUN, until, &why) == 0) {
-		if (!atomic_flag_test_and_set(&srun_logged))
-			log_info("starting workers with srun, which restricts them to the GPUs of "
-				 "this Slurm job");
-		return true;
-	}
-	log_warn("%s; over SSH, workers may use GPUs that belong to other Slurm jobs", why.text);
-	return false;
-}
-
-/* True if the public half of a key file names a security key. */
-static bool is_hardware(const char *identity)
-{
-	bool public = path_has_suffix(identity, ".pub");
-	SCOPED_FREE char *path = xasprintf("%s%s", identity, public ? "" : ".pub");
-	SCOPED_BUF struct buf text = { 0 };
-
-	return file_exists(path) && file_read(&text, path, KEY_BYTES, IGNORE_ERROR) == 0 &&
-	       strncmp(buf_text(&text), "sk-", 3) == 0;
-}
-
-/* The reason not to try libssh2 at all; NULL: there is none. */
-static const char *openssh_reason(const struct host *host)
-{
-	if (host->client != HOST_CLIENT_AUTO)
-		return host->client == HOST_CLIENT_OPENSSH ? "'ssh.client' is openssh" : NULL;
-	return host->proxy_command ? "a proxy command is configured" : NULL;
-}
-
-/* The reason to prefer the OpenSSH client if it is installed; NULL: there is none. */
-static const char *openssh_advantage(const struct host *host)
-{
-	if (host->client != HOST_CLIENT_AUTO)
-		return NULL;
-	if (host->bind_address)
-		return "a bind address is configured";
-	if (host->certificate_count)
-		return "a certificate is configured";
-	for (size_t i = 0; i < host->identity_count; i++)
-		if (is_hardware(host->identities[i]))
-			return "a hardware security key is configured";
-	return NULL;
-}
-
-/* Retries with OpenSSH after libssh2 has failed with *err. Keeps the more useful error. */
-static int connect_again(struct ssh **out, const struct host *host,
-			 const struct ssh_opening *opening, struct error *err)
-{
-	struct error other = *err;
-
-	if (!ssh_client_exists())
-		return error_set(err, "%s; installing the OpenSSH client (ssh) may help",
-				 other.text);
-	if (connect_openssh(out, host, opening->until, opening->fallback_reason, &other) == 0)
-		return 0;
-	log_debug("%s", other.text);
-	if (opening->unclear)
-		*err = other;
-	return -1;
-}
-
-/* With libssh2 or the user's ssh program. */
-static int connect_ssh(struct ssh **out, const struct host *host, struct ssh_wait until,
-		       struct error *err)
-{
-	struct ssh_opening opening = { .until = until, .ssh_config_file = host->ssh_config_file };
-	const char *reason = openssh_reason(host), *advantage = openssh_advantage(host);
-
-	if (!reason && advantage && ssh_client_exists())
-		reason = advantage;
-	if (reason)
-		return connect_openssh(out, host, until, reason, err);
-	ssh_library_start();
-	if (ssh_open(out, host, &opening, err) == 0)
-		return 0;
-	error_prefix(err, "%s", host->name);
-	if (!opening.fallback_reason || host->client != HOST_CLIENT_AUTO)
-		return -1;
-	return connect_again(out, host, &opening, err);
-}
-
-int ssh_connect_unless(struct ssh **out, const struct host *host, const volatile int *stop,
-		       struct error *err)
-{
-	struct ssh_wait until = { clock_now() + host->connect_timeout_s, stop };
-
-	if (host->client >= HOST_CLIENT_SRUN)
-		return connect_batch(out, host, host->client, until, err);
-	if (prefer_srun(out, host, until) || connect_ssh(out, host, until, err) == 0 ||
-	    use_srun(out, host, until, err))
-		return 0;
-	return -1;
-}
-
-int ssh_connect_anew(struct ssh **out, const struct host *host, const volatile int *stop,
-		     struct error *err)
-{
-	SCOPED_FREE struct host *current = xcalloc(1, sizeof(*current));
-
-	if (!host->written || (host->resolved > 0 && clock_now() < host->resolved + FRESH_S))
-		return ssh_connect_unless(out, host, stop, err);
-	if (host_resolve(current, host, err) < 0)
-		return -1;
-	current->patience_s = host->patience_s;
-	if (ssh_connect_unless(out, current, stop, err) < 0) {
-		host_release(current);
-		return -1;
-	}
-	(*out)->own_host = TAKE(current);
-	return 0;
-}
-
 const struct host *ssh_host(const struct ssh *ssh)
 {
 	return ssh->host;
-}
-
-int ssh_connect_like(struct ssh **out, const struct ssh *ssh, struct error *err)
-{
-	struct ssh_wait until = { clock_now() + ssh->host->connect_timeout_s, ssh->until.stop };
-
-	if (ssh->master)
-		return connect_openssh(out, ssh->host, until,
-				       "the first connection to this host also used OpenSSH", err);
-	return ssh_connect_unless(out, ssh->host, until.stop, err);
-}
-
-int ssh_connect(struct ssh **out, const struct host *host, struct error *err)
-{
-	return ssh_connect_unless(out, host, NULL, err);
 }
 
 bool ssh_is_builtin(const struct ssh *ssh)
@@ -718,7 +316,7 @@ bool ssh_has_shell(const struct ssh *ssh)
 
 struct ssh *ssh_through(const struct host *host, const struct ssh_proxy *proxy)
 {
-	struct ssh *ssh = session_new(host, (struct ssh_wait){ 0 });
+	struct ssh *ssh = ssh_new(host, (struct ssh_wait){ 0 });
 
 	ssh->proxy = *proxy;
 	return ssh;
@@ -739,7 +337,7 @@ void ssh_close(struct ssh *ssh)
 	ssh_close(ssh->sibling);
 	ssh_pump_stop(ssh);
 	ssh_end_session(ssh);
-	drop_jump(ssh->jump);
+	ssh_jump_drop(ssh->jump);
 	pthread_mutex_destroy(&ssh->lock);
 	pthread_mutex_destroy(&ssh->reconnect_lock);
 	if (ssh->own_host)

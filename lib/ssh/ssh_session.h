@@ -17,6 +17,7 @@ struct ssh_jump;
 struct ssh_master;
 struct ssh_batch;
 struct error;
+struct opt_texts;
 struct pollfd;
 struct process;
 
@@ -97,12 +98,26 @@ struct ssh_opening {
 	const char *fallback_reason; /* this field and the next: see struct ssh */
 	bool unclear;
 };
+struct ssh *ssh_new(const struct host *host, struct ssh_wait until); /* not yet connected */
 int ssh_open(struct ssh **out, const struct host *host, struct ssh_opening *opening,
 	     struct error *err);
 /* Opens another connection to the same host with the same client. */
 int ssh_connect_like(struct ssh **out, const struct ssh *ssh, struct error *err);
+
+void ssh_jump_init(void);
+/* Shares the session to the last jump host in host->proxy_jump, first connecting through the
+ * earlier jump hosts if needed. Thread-safe. */
+int ssh_jump_share(struct ssh_jump **out, const struct host *host, struct ssh_opening *opening,
+		   struct error *err);
+/* The last user closes the session. `jump` may be NULL. */
+void ssh_jump_drop(struct ssh_jump *jump);
 bool ssh_jumps(const struct host *host); /* true if the host uses proxy_jump */
 struct ssh *ssh_jump_session(const struct ssh_jump *jump);
+
+/* Adds the host's settings as options of ssh, which override the user's configuration. Settings
+ * that it only reads from files, such as a pinned key, are written to `directory`. */
+int ssh_arguments_host(struct opt_texts *arguments, const struct host *host, const char *directory,
+		       struct error *err);
 
 /* Reconnects if the server disconnected after a command. Thread-safe. */
 int ssh_reconnect(struct ssh *ssh, struct error *err);
