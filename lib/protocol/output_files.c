@@ -94,7 +94,7 @@ bool output_is_log(const char *name)
 }
 
 /* The ZIP archive begins with NAME/data.pkl. The index at its end has NAME/data/N for tensors. */
-bool output_has_tensors(const char *root, const struct output_file *file)
+static bool has_tensors(const char *root, const struct output_file *file)
 {
 	SCOPED(file_close) int fd = output_open(root, file->name);
 	char block[4096];
@@ -105,6 +105,15 @@ bool output_has_tensors(const char *root, const struct output_file *file)
 		return false;
 	got = pread(fd, block, sizeof(block), (off_t)file->size - got);
 	return got > 0 && memmem(block, got, "/data/", strlen("/data/"));
+}
+
+bool output_has_weights(const char *root, const struct output_file *file)
+{
+	static const char *const others[] = { "optim*", "sched*",	 "scaler*",
+					      "rng*",	"random_state*", NULL };
+
+	return !path_matches(path_base(file->name), others, 0) &&
+	       (output_is_model(file->name) || has_tensors(root, file));
 }
 
 bool output_matches(const char *pattern, const char *name)

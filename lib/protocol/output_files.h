@@ -60,8 +60,8 @@ bool output_matches_any(const struct opt_texts *patterns, const char *name);
 /* Classify a file by its name. Models include the other parts of checkpoints. */
 bool output_is_model(const char *name);
 bool output_is_log(const char *name);
-/* True if torch.save has written tensors into the file, whatever its name. */
-bool output_has_tensors(const char *root, const struct output_file *file);
+/* True for a model or any tensors from torch.save, but not for the other parts of a checkpoint. */
+bool output_has_weights(const char *root, const struct output_file *file);
 
 /* Lists the matching files and links, sorted by name. A missing `root` has none. Skips run
  * directories and dstrain's own files. */

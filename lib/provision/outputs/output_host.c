@@ -1,9 +1,10 @@
-/* The orchestrator's connection to the service `outputs` on one host. */
+/* The connections to the service `outputs` on the hosts, and the record of the hosts' files. */
 #include "lib/provision/outputs/output_host.h"
 
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/base/utf8.h"
@@ -11,10 +12,15 @@
 #include "lib/protocol/output_names.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/connection/host_session.h"
+#include "lib/rundir/layout.h"
 #include "lib/ssh/ssh.h"
+#include "lib/system/file.h"
 #include "lib/system/log.h"
 
 #define OUTSIDE_S 20.0
+#define RECORD	  RUNDIR_WORK "/outputs"
+
+enum { RECORD_VERSION = 4 };
 
 /* A restored file has another time than its copy if the host's file system rounds it. */
 static void take_listing(struct output_host *host, const struct output_files *copies)
@@ -156,4 +162,92 @@ void output_host_release(struct output_host *host)
 	output_host_unseat(host);
 	output_files_release(&host->known);
 	free(host->name);
+}
+
+struct output_host *output_round_add(struct output_round *round, char *name)
+{
+	ARRAY_APPEND(round->hosts, round->count, (struct output_host){ .name = name });
+	return &round->hosts[round->count - 1];
+}
+
+void output_round_release(struct output_round *round)
+{
+	for (size_t i = 0; i < round->count; i++)
+		output_host_release(&round->hosts[i]);
+	output_watch_release(&round->watch);
+	free(round->hosts);
+	round->hosts = NULL;
+	round->count = 0;
+}
+
+/* Caller frees. */
+static char *joined_patterns(const struct output_round *round)
+{
+	struct buf text = { 0 };
+
+	for (size_t i = 0; i < round->patterns->count; i++)
+		buf_addf(&text, "%s\n", round->patterns->values[i]);
+	return buf_take(&text);
+}
+
+void output_round_save(const struct output_round *round)
+{
+	SCOPED_FREE char *patterns = joined_patterns(round);
+	SCOPED_FREE char *path = path_join(round->run_dir, RECORD);
+	SCOPED_BUF struct buf bytes = { 0 };
+	struct error err;
+
+	wire_put_u32(&bytes, RECORD_VERSION);
+	wire_put_text(&bytes, round->complete ? patterns : "");
+	wire_put_u64(&bytes, round->local.since_ns);
+	wire_put_u64(&bytes, round->local.until_ns);
+	wire_put_u8(&bytes, round->complete);
+	wire_put_u8(&bytes, round->only_collects);
+	wire_put_u8(&bytes, round->is_first);
+	wire_put_u8(&bytes, round->shares);
+	for (size_t i = 0; i < round->count; i++) {
+		const struct output_host *host = &round->hosts[i];
+
+		wire_put_text(&bytes, host->name);
+		wire_put_u8(&bytes, host->writes);
+		wire_put_u64(&bytes, host->known.count);
+		for (size_t k = 0; k < host->known.count; k++)
+			output_file_put(&bytes, &host->known.entries[k]);
+	}
+	if (file_write(path, bytes.data, bytes.length, &err) < 0)
+		log_debug("%s", err.text);
+}
+
+void output_round_load(struct output_round *round)
+{
+	SCOPED_FREE char *patterns = joined_patterns(round), *collected = NULL;
+	SCOPED_FREE char *path = path_join(round->run_dir, RECORD);
+	SCOPED_BUF struct buf bytes = { 0 };
+	struct wire wire;
+	uint32_t version;
+
+	file_read(&bytes, path, SIZE_MAX / 2, IGNORE_ERROR);
+	wire = wire_reader(buf_text(&bytes), bytes.length);
+	version = wire_get_u32(&wire);
+	wire.failed |= version < 2 || version > RECORD_VERSION;
+	collected = wire_get_text(&wire);
+	if (version > 2) {
+		round->local.since_ns = wire_get_u64(&wire);
+		round->local.until_ns = wire_get_u64(&wire);
+	}
+	round->complete = version > 3 ? wire_get_u8(&wire) : collected[0] != '\0';
+	round->only_collects = version > 3 && wire_get_u8(&wire);
+	round->is_first = version > 3 && wire_get_u8(&wire);
+	round->shares = version > 3 && wire_get_u8(&wire);
+	while (wire.left && !wire.failed) {
+		struct output_host *host = output_round_add(round, wire_get_text(&wire));
+
+		host->writes = version > 3 && wire_get_u8(&wire);
+		for (uint64_t left = wire_get_u64(&wire); left > 0 && !wire.failed; left--)
+			ARRAY_APPEND(host->known.entries, host->known.count,
+				     output_file_get(&wire));
+	}
+	if (wire.failed)
+		output_round_release(round);
+	round->complete &= !wire.failed && strcmp(collected, patterns) == 0;
 }

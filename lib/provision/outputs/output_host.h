@@ -47,10 +47,11 @@ struct output_round {
 	size_t width;		   /* hosts served in parallel */
 	struct output_host *hosts; /* [count], in rank order; those without a session are skipped */
 	size_t count;
-	bool complete;	 /* the program has ended, and all its files have been frozen */
-	bool is_first;	 /* it is watched, and none of its saves has been seen to end */
-	bool is_restart; /* an earlier start may have left versions in outputs.hosts/ */
-	bool shares;	 /* its ranks fetch the files that they open from each other */
+	bool complete;	    /* the program has ended, and all its files have been frozen */
+	bool only_collects; /* the program has completed, but its files have not all arrived */
+	bool is_first;	    /* it is watched, and none of its saves has been seen to end */
+	bool is_restart;    /* an earlier start may have left versions in outputs.hosts/ */
+	bool shares;	    /* its ranks fetch the files that they open from each other */
 
 	/* While the program runs. */
 	struct output_watch watch;
@@ -70,5 +71,10 @@ bool output_host_has(const struct output_host *host, uint32_t flag); /* on a `kn
 void output_host_close(struct output_host *host);		     /* ends the agent */
 void output_host_unseat(struct output_host *host);		     /* and forgets the session */
 void output_host_release(struct output_host *host);
+
+struct output_host *output_round_add(struct output_round *round, char *name); /* takes `name` */
+void output_round_save(const struct output_round *round); /* in the run directory */
+void output_round_load(struct output_round *round); /* a damaged record leaves it without hosts */
+void output_round_release(struct output_round *round); /* only its hosts and its watch */
 
 #endif

@@ -13,7 +13,6 @@
 
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
-#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
@@ -44,19 +43,18 @@
 
 #define LOCAL "this machine" /* without patterns, the name of all local hosts */
 
-enum { RECORD_VERSION = 4, SHOWN_MODELS = 3, KEPT_BYTES = 256 << 10 };
+enum { SHOWN_MODELS = 3, KEPT_BYTES = 256 << 10 };
 
 struct outputs {
 	struct outputs_env env;
 	struct output_round round; /* the hosts of the latest start */
-	char *record, *home;
+	char *home;
 	struct host_session local; /* for LOCAL, whose files are available even without ranks */
 	bool begun;		   /* some start has succeeded */
 	bool in_place;		   /* the program runs, and needs no thread */
 	bool runs;		   /* the thread exists */
 	bool is_pending;	   /* outputs_finish has work to do */
 	bool is_home;		   /* and has left no files on the hosts */
-	bool only_collects; /* the program has completed, but its files have not all arrived */
 	bool has_warned, has_warned_left;
 	_Atomic uint64_t step;
 	struct error missed; /* why the last collection is incomplete; empty: it is not */
@@ -65,92 +63,6 @@ struct outputs {
 	atomic_bool ended, disk_full;
 	volatile int cancelled;
 };
-
-static struct output_host *add_host(struct output_round *round, char *name)
-{
-	ARRAY_APPEND(round->hosts, round->count, (struct output_host){ .name = name });
-	return &round->hosts[round->count - 1];
-}
-
-static void release_hosts(struct output_round *round)
-{
-	for (size_t i = 0; i < round->count; i++)
-		output_host_release(&round->hosts[i]);
-	output_watch_release(&round->watch);
-	free(round->hosts);
-	round->hosts = NULL;
-	round->count = 0;
-}
-
-/* Caller frees. */
-static char *joined_patterns(const struct outputs *outputs)
-{
-	struct buf text = { 0 };
-
-	for (size_t i = 0; i < outputs->env.patterns->count; i++)
-		buf_addf(&text, "%s\n", outputs->env.patterns->values[i]);
-	return buf_take(&text);
-}
-
-static void save_record(const struct outputs *outputs)
-{
-	SCOPED_FREE char *patterns = joined_patterns(outputs);
-	SCOPED_BUF struct buf bytes = { 0 };
-	struct error err;
-
-	wire_put_u32(&bytes, RECORD_VERSION);
-	wire_put_text(&bytes, outputs->round.complete ? patterns : "");
-	wire_put_u64(&bytes, outputs->round.local.since_ns);
-	wire_put_u64(&bytes, outputs->round.local.until_ns);
-	wire_put_u8(&bytes, outputs->round.complete);
-	wire_put_u8(&bytes, outputs->only_collects);
-	wire_put_u8(&bytes, outputs->round.is_first);
-	wire_put_u8(&bytes, outputs->round.shares);
-	for (size_t i = 0; i < outputs->round.count; i++) {
-		const struct output_host *host = &outputs->round.hosts[i];
-
-		wire_put_text(&bytes, host->name);
-		wire_put_u8(&bytes, host->writes);
-		wire_put_u64(&bytes, host->known.count);
-		for (size_t k = 0; k < host->known.count; k++)
-			output_file_put(&bytes, &host->known.entries[k]);
-	}
-	if (file_write(outputs->record, bytes.data, bytes.length, &err) < 0)
-		log_debug("%s", err.text);
-}
-
-static void load_record(struct outputs *outputs)
-{
-	SCOPED_FREE char *patterns = joined_patterns(outputs), *collected = NULL;
-	SCOPED_BUF struct buf bytes = { 0 };
-	struct wire wire;
-	uint32_t version;
-
-	file_read(&bytes, outputs->record, SIZE_MAX / 2, IGNORE_ERROR);
-	wire = wire_reader(buf_text(&bytes), bytes.length);
-	version = wire_get_u32(&wire);
-	wire.failed |= version < 2 || version > RECORD_VERSION;
-	collected = wire_get_text(&wire);
-	if (version > 2) {
-		outputs->round.local.since_ns = wire_get_u64(&wire);
-		outputs->round.local.until_ns = wire_get_u64(&wire);
-	}
-	outputs->round.complete = version > 3 ? wire_get_u8(&wire) : collected[0] != '\0';
-	outputs->only_collects = version > 3 && wire_get_u8(&wire);
-	outputs->round.is_first = version > 3 && wire_get_u8(&wire);
-	outputs->round.shares = version > 3 && wire_get_u8(&wire) && outputs->env.shares;
-	while (wire.left && !wire.failed) {
-		struct output_host *host = add_host(&outputs->round, wire_get_text(&wire));
-
-		host->writes = version > 3 && wire_get_u8(&wire);
-		for (uint64_t left = wire_get_u64(&wire); left > 0 && !wire.failed; left--)
-			ARRAY_APPEND(host->known.entries, host->known.count,
-				     output_file_get(&wire));
-	}
-	if (wire.failed)
-		release_hosts(&outputs->round);
-	outputs->round.complete &= !wire.failed && strcmp(collected, patterns) == 0;
-}
 
 struct outputs *outputs_new(const struct outputs_env *env)
 {
@@ -176,9 +88,9 @@ struct outputs *outputs_new(const struct outputs_env *env)
 								 .alerts = env->alerts,
 								 .resumes = env->resumes });
 	outputs->home = path_join(env->run_dir, RUNDIR_OUTPUTS);
-	outputs->record = path_join(env->run_dir, RUNDIR_WORK "/outputs");
 	if (env->resumes)
-		load_record(outputs);
+		output_round_load(&outputs->round);
+	outputs->round.shares &= env->shares;
 	return outputs;
 }
 
@@ -275,7 +187,7 @@ static double collect_running(struct outputs *outputs)
 	result = output_round_collect(round, OUTPUT_RUNNING);
 	pause_s = fmax(WATCH_S, PAUSES * (clock_now() - began));
 	if (result == OUTPUT_ATTEMPTED || round->is_first != was_first)
-		save_record(outputs);
+		output_round_save(round);
 	if (!report_running(outputs) && result == OUTPUT_UNFINISHED)
 		return pause_s * (clock_now() > round->watch.changed + 2 * SLOW_S ? IDLE : 1);
 	output_watch_reset(&round->watch);
@@ -330,7 +242,7 @@ static void collect_last(struct outputs *outputs)
 {
 	struct output_round *round = &outputs->round;
 
-	if (!outputs->only_collects)
+	if (!round->only_collects)
 		round->local.until_ns = file_clock(outputs);
 	round->shares |= outputs->env.shares && outputs->step;
 	for (size_t i = 0; i < round->count && outputs->moment == OUTPUT_FINISHED; i++)
@@ -340,8 +252,8 @@ static void collect_last(struct outputs *outputs)
 	round->complete = true;
 	for (size_t i = 0; i < round->count; i++)
 		round->complete &= !round->hosts[i].failed && !round->hosts[i].session->is_dropped;
-	outputs->only_collects = outputs->moment == OUTPUT_FINISHED && outputs->env.command->count;
-	save_record(outputs);
+	round->only_collects = outputs->moment == OUTPUT_FINISHED && outputs->env.command->count;
+	output_round_save(round);
 	fanout_each(round->count, round->width, warn_outside, outputs);
 }
 
@@ -418,9 +330,9 @@ static struct output_round new_round(struct outputs *outputs, struct host_sessio
 		if (!session->ssh && has_local) /* they share one directory */
 			continue;
 		has_local |= !session->ssh;
-		add_host(&next, xstrdup(name_of(outputs, session)));
+		output_round_add(&next, xstrdup(name_of(outputs, session)));
 		if (unrecorded) /* the run had no `outputs` so far */
-			add_host(before, xstrdup(name_of(outputs, session)));
+			output_round_add(before, xstrdup(name_of(outputs, session)));
 	}
 	return next;
 }
@@ -475,14 +387,14 @@ static size_t begin_again(struct outputs *outputs, struct host_sessions *session
 		failed = take_failures(&next, "restore", status, errors);
 	}
 	seat(outputs, before, NULL);
-	release_hosts(failed ? &next : before);
+	output_round_release(failed ? &next : before);
 	if (!in_place || !next.local.since_ns)
 		next.local.since_ns = file_clock(outputs);
 	next.local.until_ns = UINT64_MAX;
 	next.is_first &= !in_place;
 	if (!failed)
 		outputs->round = next;
-	save_record(outputs);
+	output_round_save(&outputs->round);
 	outputs->in_place = in_place && !failed;
 	if (failed || in_place)
 		return failed;
@@ -500,8 +412,8 @@ size_t outputs_begin(struct outputs *outputs, struct host_sessions *sessions, in
 
 	seat(outputs, round, sessions);
 	for (size_t i = 0; i < round->count; i++)
-		outputs->only_collects &= round->hosts[i].session && !outputs->env.allows_older;
-	if (!outputs->only_collects)
+		round->only_collects &= round->hosts[i].session && !outputs->env.allows_older;
+	if (!round->only_collects)
 		return begin_again(outputs, sessions, status, errors);
 	log_info("the program has completed; collecting its outputs without starting it again");
 	backup_seat(round->backup, sessions);
@@ -513,7 +425,7 @@ size_t outputs_begin(struct outputs *outputs, struct host_sessions *sessions, in
 
 bool outputs_only_collect(const struct outputs *outputs)
 {
-	return outputs && outputs->only_collects;
+	return outputs && outputs->round.only_collects;
 }
 
 void outputs_poll(struct outputs *outputs, uint64_t step)
@@ -576,7 +488,7 @@ void outputs_end(struct outputs *outputs, enum output_moment moment, struct cont
 	if (outputs->in_place) {
 		outputs->in_place = false;
 		outputs->round.local.until_ns = file_clock(outputs);
-		save_record(outputs);
+		output_round_save(&outputs->round);
 	}
 	if (!outputs->runs)
 		return;
@@ -623,7 +535,7 @@ bool outputs_stay(const struct outputs *outputs)
 void outputs_finish(struct outputs *outputs, const struct host_sessions *sessions,
 		    struct control_server *server)
 {
-	const struct output_round *round = &outputs->round;
+	struct output_round *round = &outputs->round;
 	bool keeps = outputs_stay(outputs);
 	struct error err;
 
@@ -638,8 +550,8 @@ void outputs_finish(struct outputs *outputs, const struct host_sessions *session
 		keeps = true;
 	}
 	outputs->is_home = !keeps;
-	outputs->only_collects &= outputs->missed.text[0] != '\0';
-	save_record(outputs);
+	round->only_collects &= outputs->missed.text[0] != '\0';
+	output_round_save(round);
 	for (size_t i = 0; i < round->count && !keeps; i++)
 		for (size_t k = 0; k < sessions->count; k++)
 			if (sessions->entries[k].ssh &&
@@ -678,17 +590,6 @@ int outputs_report(const struct outputs *outputs, bool has_summary, struct error
 	return err->text[0] ? -1 : 0;
 }
 
-/* False for the parts of a checkpoint that have no weights. */
-static bool has_weights(const char *root, const struct output_file *file)
-{
-	static const char *const others[] = { "optim", "sched", "scaler", "rng", "random_state" };
-
-	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
-		if (strncmp(path_base(file->name), others[i], strlen(others[i])) == 0)
-			return false;
-	return output_is_model(file->name) || output_has_tensors(root, file);
-}
-
 void outputs_add_result(const struct outputs *outputs, struct json *result)
 {
 	SCOPED(output_files_release) struct output_files copies = { 0 };
@@ -702,7 +603,7 @@ void outputs_add_result(const struct outputs *outputs, struct json *result)
 	json_add_count(json, "files", copies.count);
 	models = json_add_array(json, "models");
 	for (size_t i = 0; i < copies.count && json_size(models) < SHOWN_MODELS; i++)
-		if (has_weights(outputs->home, &copies.entries[i]))
+		if (output_has_weights(outputs->home, &copies.entries[i]))
 			json_add_text(models, NULL, copies.entries[i].name);
 }
 
@@ -716,8 +617,7 @@ void outputs_free(struct outputs *outputs)
 	if (!outputs)
 		return;
 	backup_free(outputs->round.backup);
-	release_hosts(&outputs->round);
-	free(outputs->record);
+	output_round_release(&outputs->round);
 	free(outputs->home);
 	free(outputs);
 }
