@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/checkpoint/names.h"
@@ -118,4 +119,46 @@ void checkpoint_arrays_release(struct checkpoint_arrays *arrays)
 	free(arrays->entries);
 	selection_release(&arrays->selection);
 	*arrays = (struct checkpoint_arrays){ 0 };
+}
+
+/* Returns the array from which entry i is read, or NULL unless the file has one of that size. */
+static const struct safetensor *find_entry(const struct checkpoint_arrays *wanted, size_t i,
+					   const struct safetensors *read)
+{
+	const struct safetensor *from;
+
+	if (wanted->selection.count)
+		return selection_find(read, &wanted->selection.items[i]);
+	from = safetensors_find(read, wanted->entries[i].name);
+	return from && from->count == wanted->entries[i].count ? from : NULL;
+}
+
+int checkpoint_arrays_place(const struct checkpoint_arrays *wanted, bool all,
+			    const struct safetensors *read, float **to, struct error *err)
+{
+	const struct selection_item *items = wanted->selection.items;
+
+	for (size_t i = 0; i < wanted->count; i++) {
+		const struct safetensor *place = &wanted->entries[i];
+		const struct safetensor *from = find_entry(wanted, i, read);
+
+		if (!from && all)
+			return error_set(err,
+					 "expected an array '%s' with %zu values; check that the "
+					 "recipe matches the checkpoint",
+					 place->name, items ? items[i].whole : place->count);
+		if (from) /* the arrays were made from writable pointers */
+			to[items ? i : (size_t)(from - read->entries)] =
+				(float *)(uintptr_t)place->x;
+	}
+	return 0;
+}
+
+bool checkpoint_arrays_found(const struct checkpoint_arrays *wanted, const char *name,
+			     const struct safetensors *read)
+{
+	for (size_t i = 0; i < wanted->count; i++)
+		if (strcmp(wanted->entries[i].name, name) == 0 && find_entry(wanted, i, read))
+			return true;
+	return false;
 }

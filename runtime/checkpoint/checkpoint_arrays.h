@@ -9,6 +9,7 @@
 
 struct backend;
 struct checkpoint_parts;
+struct error;
 struct model;
 struct safetensor;
 
@@ -47,6 +48,13 @@ void checkpoint_arrays_own(struct checkpoint_arrays *arrays, const struct checkp
 /* Adds only the residuals, which other ranks can take over. */
 void checkpoint_arrays_residuals(struct checkpoint_arrays *arrays,
 				 const struct checkpoint_parts *parts);
+/* Finds the arrays of `wanted`. With `all`, each is required. Otherwise missing ones are skipped,
+ * and so are those of another layout. */
+int checkpoint_arrays_place(const struct checkpoint_arrays *wanted, bool all,
+			    const struct safetensors *read, float **to, struct error *err);
+/* An array may be listed in several forms, of which the file needs one. */
+bool checkpoint_arrays_found(const struct checkpoint_arrays *wanted, const char *name,
+			     const struct safetensors *read);
 void checkpoint_arrays_release(struct checkpoint_arrays *arrays);
 
 #endif

@@ -73,51 +73,6 @@ static const char *const names[ARRAY_FILES] = {
 	[PRIVATE] = "private-HOST-SLOT.safetensors",
 };
 
-/* Returns the array from which entry i is read, or NULL unless the file has one of that size. */
-static const struct safetensor *find_entry(const struct checkpoint_arrays *wanted, size_t i,
-					   const struct safetensors *read)
-{
-	const struct safetensor *from;
-
-	if (wanted->selection.count)
-		return selection_find(read, &wanted->selection.items[i]);
-	from = safetensors_find(read, wanted->entries[i].name);
-	return from && from->count == wanted->entries[i].count ? from : NULL;
-}
-
-/* Finds the arrays of `wanted`. With `all`, each is required. Otherwise missing ones are skipped,
- * and so are those of another layout. */
-static int find_places(const struct checkpoint_arrays *wanted, bool all,
-		       const struct safetensors *read, float **to, struct error *err)
-{
-	const struct selection_item *items = wanted->selection.items;
-
-	for (size_t i = 0; i < wanted->count; i++) {
-		const struct safetensor *place = &wanted->entries[i];
-		const struct safetensor *from = find_entry(wanted, i, read);
-
-		if (!from && all)
-			return error_set(err,
-					 "expected an array '%s' with %zu values; check that the "
-					 "recipe matches the checkpoint",
-					 place->name, items ? items[i].whole : place->count);
-		if (from) /* the arrays were made from writable pointers */
-			to[items ? i : (size_t)(from - read->entries)] =
-				(float *)(uintptr_t)place->x;
-	}
-	return 0;
-}
-
-/* An array may be listed in several forms, of which the file needs one. */
-static bool has_array(const struct checkpoint_arrays *wanted, const char *name,
-		      const struct safetensors *read)
-{
-	for (size_t i = 0; i < wanted->count; i++)
-		if (strcmp(wanted->entries[i].name, name) == 0 && find_entry(wanted, i, read))
-			return true;
-	return false;
-}
-
 /* A strategy's arrays depend on each other, except for the step size of compressed gossip. */
 static bool resets_alone(const char *name)
 {
@@ -131,7 +86,8 @@ static void check_own(struct file *file, const struct checkpoint_arrays *wanted,
 		const char *name = wanted->entries[i].name;
 		bool relaid;
 
-		if (has_array(wanted, name, read) || strchr(name, '@')) /* only a duplicate */
+		if (checkpoint_arrays_found(wanted, name, read) ||
+		    strchr(name, '@')) /* only a duplicate */
 			continue;
 		relaid = checkpoint_layout_differs(file->parts, read, name);
 		file->relaid |= relaid;
@@ -145,7 +101,7 @@ static int check_residuals(const struct checkpoint_arrays *wanted, const struct 
 	for (size_t i = 0; i < wanted->count; i++) {
 		const char *name = wanted->entries[i].name;
 
-		if (safetensors_find(read, name) && !has_array(wanted, name, read))
+		if (safetensors_find(read, name) && !checkpoint_arrays_found(wanted, name, read))
 			return error_set(err,
 					 "array '%s' has the wrong size; check that the recipe "
 					 "matches the checkpoint",
@@ -175,7 +131,7 @@ static int place_wanted(struct file *file, const struct checkpoint_arrays *wante
 		return -1;
 	if (file->skipped)
 		return 0;
-	return find_places(wanted, !optional && file->kind != RESIDUALS, read, to, err);
+	return checkpoint_arrays_place(wanted, !optional && file->kind != RESIDUALS, read, to, err);
 }
 
 static int reader_place(void *arg, const struct safetensors *read, float **to, struct error *err)

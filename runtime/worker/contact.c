@@ -1,21 +1,29 @@
-/* Reads a worker's input from the orchestrator, and decides what to do on EOF or a timeout. */
+/* A worker's connection to the orchestrator: its first message, its input, EOF and timeouts. */
 #include "runtime/worker/contact.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <math.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <sys/prctl.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
+#include "lib/base/memory.h"
 #include "lib/protocol/control.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
+#include "lib/system/limit.h"
 #include "lib/system/log.h"
+#include "lib/system/program.h"
 #include "lib/system/sock.h"
+#include "runtime/agent/address.h"
 #include "runtime/checkpoint/outbox.h"
+#include "runtime/device/cpu.h"
+#include "runtime/device/openblas.h"
 
 #define SILENCE_S 10.0
 
@@ -113,4 +121,49 @@ enum contact_verdict contact_verdict(struct contact *contact, bool in_view, bool
 		 "in memory until it reconnects",
 		 contact->silence_s);
 	return contact_leave(contact);
+}
+
+/* Identifies this program: a copy by the checksum of its file, as a run marks its program so;
+ * otherwise by the build, as the orchestrator started its own file. */
+static void identify(char hex[DIGEST_HEX])
+{
+	const char *run = getenv("DSTRAIN_RUN");
+
+	if (run && *run)
+		program_own_checksum(hex);
+	else
+		program_build_id(hex);
+}
+
+/* Kernels of matrix products; the caller frees them. */
+static char *products_kernels(void)
+{
+	const char *openblas = openblas_name();
+
+	return openblas ? xasprintf("%s and %s", cpu_kernel(), openblas) : xstrdup(cpu_kernel());
+}
+
+char *contact_send_hello(const struct contact *contact)
+{
+	struct utsname system;
+	char digest[DIGEST_HEX] = "";
+	char release[] = DSTRAIN_VERSION;
+	struct control_hello hello = { .release = release, .digest = digest };
+	struct buf frame = { 0 };
+
+	uname(&system);
+	identify(digest);
+	hello.machine = system.machine;
+	hello.address = address_reached_by();
+	hello.kernel = products_kernels();
+	hello.kills_file = limit_kills_file();
+	hello.pid = (uint32_t)getpid();
+	hello.cores = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
+	hello.memory_bytes = limit_memory().bytes;
+	hello.wall_s = clock_wall();
+	control_put_hello(&frame, &hello);
+	outbox_send(contact->outbox, &frame);
+	free(hello.address);
+	free(hello.kernel);
+	return hello.kills_file;
 }

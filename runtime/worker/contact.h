@@ -1,4 +1,4 @@
-/* Reads a worker's input from the orchestrator, and decides what to do on EOF or a timeout. */
+/* A worker's connection to the orchestrator: its first message, its input, EOF and timeouts. */
 #ifndef DSTRAIN_RUNTIME_WORKER_CONTACT_H
 #define DSTRAIN_RUNTIME_WORKER_CONTACT_H
 
@@ -31,6 +31,8 @@ enum contact_verdict {
 /* `adopted`: the worker refuses further adopters until it has a plan. */
 void contact_init(struct contact *contact, int in, struct outbox *outbox,
 		  const struct orphan_terms *terms, bool adopted);
+/* Describes this binary and machine. Returns the message's kills_file; caller frees. */
+char *contact_send_hello(const struct contact *contact);
 /* Applies the terms of a plan. `patience_s`: longest link outage that the run waits for. */
 void contact_set_terms(struct contact *contact, const struct orphan_terms *terms,
 		       double patience_s);

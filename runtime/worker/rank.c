@@ -50,15 +50,20 @@ static void relay_report(void *arg, int peer)
 	relay_request(arg, peer, CONTROL_RELAY_REPORT, 0);
 }
 
-void rank_init_relay(struct rank *rank, uint32_t world)
+void rank_init(struct rank *rank, const struct control_plan *plan, uint32_t index)
 {
-	struct net_relay *relay_service = &rank->relay_service;
+	struct net_relay *relay = &rank->relay_service;
 
-	*relay_service =
-		(struct net_relay){ .ask = relay_request, .report = relay_report, .arg = rank };
-	relay_service->ports =
-		xcalloc((size_t)world * NET_STREAMS_MAX, sizeof(*relay_service->ports));
-	relay_service->reported = xcalloc(world, sizeof(*relay_service->reported));
+	rank->rank = plan->first_rank + index;
+	rank->listener = -1;
+	memcpy(rank->key, plan->key, sizeof(rank->key));
+	activity_computes(&rank->activity, 0);
+	gate_init(&rank->gate, (size_t)plan->start_step);
+	state_lock_init(&rank->state);
+	pthread_mutex_init(&rank->net_lock, NULL);
+	*relay = (struct net_relay){ .ask = relay_request, .report = relay_report, .arg = rank };
+	relay->ports = xcalloc((size_t)plan->world * NET_STREAMS_MAX, sizeof(*relay->ports));
+	relay->reported = xcalloc(plan->world, sizeof(*relay->reported));
 }
 
 void rank_take_relay(struct rank *rank, uint32_t world, uint64_t message)

@@ -82,8 +82,8 @@ void rank_drop(struct rank *rank, int peer); /* net_drop, from another thread */
 /* Counts the ranks below `limit` that are on this rank's host. */
 size_t rank_count_local(const struct rank *rank, uint32_t limit);
 
-/* Sets up rank->relay_service, whose arrays last until the process ends. */
-void rank_init_relay(struct rank *rank, uint32_t world);
+/* Sets up a zeroed rank, which lasts until the process ends. `index` counts within the process. */
+void rank_init(struct rank *rank, const struct control_plan *plan, uint32_t index);
 /* Handles the payload of a CONTROL_RELAY message, which may arrive before the rank connects. */
 void rank_take_relay(struct rank *rank, uint32_t world, uint64_t message);
 /* Connects to the peers, for any kind of rank; NULL and err if they cannot be reached. */

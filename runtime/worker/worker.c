@@ -5,11 +5,6 @@
  * wait for an orchestrator (contact.h).
  */
 #include "runtime/worker/worker.h"
-#include "lib/base/scoped.h"
-#include "runtime/agent/confinement.h"
-#include "runtime/job/job_parallel.h"
-#include "runtime/job/job_read.h"
-#include "runtime/worker/adopt.h"
 
 #include <fcntl.h>
 #include <math.h>
@@ -18,36 +13,34 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
 #include "lib/protocol/rank_plan.h"
 #include "lib/protocol/slot_lock.h"
 #include "lib/survey/survey_text.h"
 #include "lib/system/clock.h"
-#include "lib/system/digest.h"
 #include "lib/system/file.h"
 #include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "lib/system/priority.h"
-#include "lib/system/program.h"
-#include "runtime/agent/address.h"
 #include "runtime/agent/cache.h"
 #include "runtime/agent/cache_lease.h"
+#include "runtime/agent/confinement.h"
 #include "runtime/agent/owner_watch.h"
 #include "runtime/agent/work_copy.h"
 #include "runtime/checkpoint/checkpoint.h"
 #include "runtime/checkpoint/checkpoint_memory.h"
 #include "runtime/checkpoint/outbox.h"
-#include "runtime/data/core/data.h"
-#include "runtime/device/cpu.h"
-#include "runtime/device/openblas.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_parallel.h"
+#include "runtime/job/job_read.h"
 #include "runtime/script/fork_server.h"
 #include "runtime/transport/emulate.h"
+#include "runtime/worker/adopt.h"
 #include "runtime/worker/bench.h"
 #include "runtime/worker/contact.h"
 #include "runtime/worker/host_data.h"
@@ -80,53 +73,6 @@ struct worker {
 	bool started;		       /* lock */
 	atomic_bool ended;	       /* the ranks have ended, with any result */
 };
-
-/* Identifies this program: a copy by the checksum of its file, as a run marks its program so;
- * otherwise by the build, as the orchestrator started its own file. */
-static void identify(char hex[DIGEST_HEX])
-{
-	const char *run = getenv("DSTRAIN_RUN");
-
-	if (run && *run)
-		program_own_checksum(hex);
-	else
-		program_build_id(hex);
-}
-
-/* Kernels of matrix products; the caller frees them. */
-static char *products_kernels(void)
-{
-	const char *openblas = openblas_name();
-
-	return openblas ? xasprintf("%s and %s", cpu_kernel(), openblas) : xstrdup(cpu_kernel());
-}
-
-/* Sends the first message, which describes this binary and machine. Returns its kills_file; caller
- * frees. */
-static char *hello_send(struct outbox *outbox)
-{
-	struct utsname system;
-	char digest[DIGEST_HEX] = "";
-	char release[] = DSTRAIN_VERSION;
-	struct control_hello hello = { .release = release, .digest = digest };
-	struct buf frame = { 0 };
-
-	uname(&system);
-	identify(digest);
-	hello.machine = system.machine;
-	hello.address = address_reached_by();
-	hello.kernel = products_kernels();
-	hello.kills_file = limit_kills_file();
-	hello.pid = (uint32_t)getpid();
-	hello.cores = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
-	hello.memory_bytes = limit_memory().bytes;
-	hello.wall_s = clock_wall();
-	control_put_hello(&frame, &hello);
-	outbox_send(outbox, &frame);
-	free(hello.address);
-	free(hello.kernel);
-	return hello.kills_file;
-}
 
 static void send_failure(struct worker *worker, struct error *err)
 {
@@ -380,16 +326,8 @@ static int take_plan(struct worker *worker, const struct control_frame *frame, s
 		cache_lease_add(worker->plan.digests[i]);
 	lock_slots(worker);
 	worker->ranks = xcalloc(worker->plan.ranks, sizeof(*worker->ranks));
-	for (uint32_t i = 0; i < worker->plan.ranks; i++) {
-		worker->ranks[i].rank = worker->plan.first_rank + i;
-		worker->ranks[i].listener = -1;
-		memcpy(worker->ranks[i].key, worker->plan.key, sizeof(worker->ranks[i].key));
-		activity_computes(&worker->ranks[i].activity, 0);
-		gate_init(&worker->ranks[i].gate, (size_t)worker->plan.start_step);
-		state_lock_init(&worker->ranks[i].state);
-		pthread_mutex_init(&worker->ranks[i].net_lock, NULL);
-		rank_init_relay(&worker->ranks[i], worker->plan.world);
-	}
+	for (uint32_t i = 0; i < worker->plan.ranks; i++)
+		rank_init(&worker->ranks[i], &worker->plan, i);
 	memory_wipe(worker->plan.key, sizeof(worker->plan.key));
 	reexec_plan(&worker->reexec, worker->ranks, worker->plan.ranks);
 	contact_set_terms(&worker->contact,
@@ -610,7 +548,7 @@ _Noreturn void worker_main(int in, int out, const struct orphan_terms *terms, bo
 	contact_init(&worker.contact, in, worker.outbox, terms, adopted);
 	if (adopted)
 		reexec_report(&worker.reexec);
-	worker.kills_file = hello_send(worker.outbox);
+	worker.kills_file = contact_send_hello(&worker.contact);
 	for (;;) {
 		double wait_s = worker.reexec.begun ? REEXEC_S : CONTROL_BEAT_S;
 

@@ -1,4 +1,4 @@
-/* The state of `sync`, shared by sync.c and sync_async.c. */
+/* The state of `sync`, shared by sync.c, sync_async.c and weigh.c. */
 #ifndef DSTRAIN_RUNTIME_SYNC_CORE_SYNC_INTERNAL_H
 #define DSTRAIN_RUNTIME_SYNC_CORE_SYNC_INTERNAL_H
 
@@ -59,6 +59,7 @@ struct sync {
 	struct sync_times times; /* needs the lock only while jobs are queued */
 };
 
+void sync_weigh_steps(struct sync *sync, const struct sync_env *env); /* once, at the start */
 /* Fails with the first error that was recorded. */
 int sync_check(struct sync *sync, struct error *err);
 /* The net's handler of unsolicited messages; `arg` is the sync. */

@@ -1,5 +1,7 @@
 /* Weights ranks by their numbers of samples. */
-#include "runtime/sync/core/strategy.h"
+#include "lib/base/memory.h"
+#include "runtime/sync/core/sync.h"
+#include "runtime/sync/core/sync_internal.h"
 
 double sync_samples(const struct sync_env *env, int rank)
 {
@@ -24,4 +26,34 @@ void sync_weigh(float *x, const float *from, float part, size_t count)
 
 		x[i] = begin + part * (x[i] - begin);
 	}
+}
+
+/*
+ * All strategies minimise the mean loss over all samples. Where ranks have their own samples, means
+ * over ranks are weighted by the number of these: in the gradients, where all ranks apply the same
+ * or momentum is shared; in the strategy's averages, where it weights them itself; or else in each
+ * step's update, whatever the optimizer computes it from.
+ */
+void sync_weigh_steps(struct sync *sync, const struct sync_env *env)
+{
+	const struct sync_strategy *strategy = sync->strategy;
+
+	sync->env = *env;
+	if (!strategy->replicated && !strategy->weighs && !sync->velocity &&
+	    (env->share || sync_part(env, env->world) != 1))
+		sync->before = xaligned(env->count * sizeof(*sync->before));
+	sync_share(sync, env->share ? env->share[env->world->ranks[env->world->index]]
+				    : 1 / (double)env->world->count);
+}
+
+void sync_share(struct sync *sync, double share)
+{
+	double scale = share > 0 ? 1 / share : 0; /* scales to the mean over this rank's samples */
+
+	sync->part = sync_part(&sync->env, sync->world);
+	if (sync->strategy->replicated ? sync->env.samples != NULL : sync->velocity != NULL)
+		scale *= sync->part;
+	if (!sync->strategy->own_samples)
+		scale = sync->env.samples ? scale / sync->world->count : 1;
+	sync->scale = (float)scale;
 }
