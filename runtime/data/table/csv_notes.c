@@ -20,39 +20,28 @@ static struct column_text show(const struct frame *frame, size_t column)
 	return column_show(frame->columns[column].name, column);
 }
 
-struct magnitudes {
-	double least, most, mean, squares, count;
-};
-
-static int add_magnitude(void *arg, double value, struct error *err)
-{
-	struct magnitudes *sums = arg;
-
-	(void)err;
-	sums->least = fmin(sums->least, value);
-	sums->most = fmax(sums->most, value);
-	if (value <= 0)
-		return 1;
-	value = log(value);
-	sums->mean += value / sums->count;
-	sums->squares += value * value / sums->count;
-	return 0;
-}
-
 /* Squared errors of targets such as 1 and 100000 are those of the largest. */
 int csv_note_magnitudes(const struct frame *train, struct buf *notes, struct error *err)
 {
-	struct magnitudes sums = { .least = INFINITY, .count = (double)train->count };
+	SCOPED(row_cursor_release)
+	struct row_cursor rows = frame_cursor(train, train->numbers + FIELD_LABEL, err);
+	double least = INFINITY, most = 0, mean = 0, squares = 0;
 
-	if (frame_each(train, train->numbers + FIELD_LABEL, add_magnitude, &sums, err) < 0)
-		return -1;
-	if (train->count >= 20 && sums.least > 0 &&
-	    sums.squares - sums.mean * sums.mean > 1.5 * 1.5)
+	for (double value; row_next(&rows, &value);) {
+		if (value <= 0)
+			return 0;
+		least = fmin(least, value);
+		most = fmax(most, value);
+		value = log(value);
+		mean += value / (double)train->count;
+		squares += value * value / (double)train->count;
+	}
+	if (train->count >= 20 && squares - mean * mean > 1.5 * 1.5)
 		buf_addf(notes,
 			 "'%s': the target, %s, is heavily skewed (%g to %g); consider "
 			 "log-transforming it\n",
-			 train->path, show(train, frame_label(train)).text, sums.least, sums.most);
-	return 0;
+			 train->path, show(train, frame_label(train)).text, least, most);
+	return rows.status;
 }
 
 static void note_classes(const struct frame *train, const struct label_classes *classes,
@@ -175,36 +164,26 @@ void csv_note_categories(const struct frame *train, const struct schema_table *s
 }
 
 struct unknown {
-	const struct vocabulary *found;
-	bool *is_unknown; /* [found->count] */
 	const char *first;
 	size_t times;
 };
 
-static int count_unknown(void *arg, double id, struct error *err)
-{
-	struct unknown *unknown = arg;
-
-	(void)err;
-	if (unknown->is_unknown[(uint32_t)id] && !unknown->times++)
-		unknown->first = unknown->found->words[(uint32_t)id].text;
-	return 0;
-}
-
 static int find_unknown(struct unknown *unknown, const struct frame *test,
 			const struct schema_table *schema, size_t slot, struct error *err)
 {
-	const struct vocabulary *found = unknown->found;
+	const struct vocabulary *found = &test->rows->strings[FIELD_CATEGORY + slot];
+	SCOPED(row_cursor_release)
+	struct row_cursor rows = frame_cursor(test, test->numbers + FIELD_CATEGORY + slot, err);
 	bool any = false;
 	SCOPED_FREE bool *is_unknown = xcalloc(found->count, sizeof(*is_unknown));
 
-	unknown->is_unknown = is_unknown;
 	for (size_t i = 0; i < found->count; i++)
 		if (schema_table_category(schema, slot, found->words[i].text) == VOCABULARY_NONE)
-			any = unknown->is_unknown[i] = true;
-	if (!any)
-		return 0;
-	return frame_each(test, test->numbers + FIELD_CATEGORY + slot, count_unknown, unknown, err);
+			any = is_unknown[i] = true;
+	for (double id; any && row_next(&rows, &id);)
+		if (is_unknown[(uint32_t)id] && !unknown->times++)
+			unknown->first = found->words[(uint32_t)id].text;
+	return rows.status;
 }
 
 void csv_note_unseen_end(size_t columns, struct buf *notes)
@@ -228,7 +207,6 @@ int csv_note_unknown(const struct frame *test, const struct schema_table *schema
 
 		if (test->columns[c].kind != CELL_CATEGORY)
 			continue;
-		unknown.found = &test->rows->strings[FIELD_CATEGORY + slot];
 		if (find_unknown(&unknown, test, schema, slot, err) < 0)
 			return -1;
 		if (unknown.times && columns++ == 0)
@@ -244,54 +222,30 @@ int csv_note_unknown(const struct frame *test, const struct schema_table *schema
 
 enum { LEAST_SAMPLES = 20 }; /* a quantity may have that few distinct values by chance */
 
-struct numbering {
-	double mean; /* replaces missing values */
-	double least, most, rows, count;
-	uint64_t *seen; /* bit set of the values from `least` on */
-	bool refuted;
-};
-
-static int widen_range(void *arg, double x, struct error *err)
-{
-	struct numbering *numbering = arg;
-	double range;
-
-	(void)err;
-	x = isnan(x) ? numbering->mean : x;
-	numbering->least = fmin(numbering->least, x);
-	numbering->most = fmax(numbering->most, x);
-	range = numbering->most - numbering->least;
-	numbering->refuted =
-		x != floor(x) || range >= 2 * numbering->count || ++numbering->rows > range + 1;
-	return numbering->refuted;
-}
-
-static int find_repeat(void *arg, double x, struct error *err)
-{
-	struct numbering *numbering = arg;
-	size_t index = (size_t)((isnan(x) ? numbering->mean : x) - numbering->least);
-
-	(void)err;
-	numbering->refuted = row_is_member(numbering->seen, index);
-	numbering->seen[index / 64] |= (uint64_t)1 << index % 64;
-	return numbering->refuted;
-}
-
 /* Returns 1 for distinct whole numbers without many gaps, in any order: gaps are samples that were
  * dropped or held out. Otherwise returns 0 or -1. */
 static int is_numbering(const struct frame *train, size_t slot, double mean, struct error *err)
 {
-	struct numbering numbering = {
-		.mean = mean, .least = INFINITY, .most = -INFINITY, .count = (double)train->count
-	};
-	int status = frame_each(train, slot, widen_range, &numbering, err);
+	SCOPED(row_cursor_release) struct row_cursor rows = frame_cursor(train, slot, err);
+	size_t span = 2 * train->count, count = 0;
+	SCOPED_FREE uint64_t *seen = xcalloc(2 * span / 64 + 1, sizeof(*seen));
+	double least = INFINITY, most = -INFINITY, first = 0;
 
-	if (status < 0 || numbering.refuted)
-		return status;
-	numbering.seen = xcalloc(2 * train->count / 64 + 1, sizeof(*numbering.seen));
-	status = frame_each(train, slot, find_repeat, &numbering, err);
-	free(numbering.seen);
-	return status < 0 ? -1 : !numbering.refuted;
+	for (double x; row_next(&rows, &x); count++) {
+		size_t bit;
+
+		x = isnan(x) ? mean : x;
+		first = count ? first : x;
+		least = fmin(least, x);
+		most = fmax(most, x);
+		if (!isfinite(x) || x != floor(x) || most - least >= (double)span)
+			return 0;
+		bit = (size_t)(x - first + (double)span);
+		if (row_is_member(seen, bit))
+			return 0;
+		seen[bit / 64] |= (uint64_t)1 << bit % 64;
+	}
+	return rows.status < 0 ? -1 : 1;
 }
 
 int csv_note_row_numbers(const struct frame *train, const struct schema_table *schema,

@@ -113,31 +113,11 @@ static int scan_members(const struct frame *frame, struct row_scan scan, struct 
 	return row_store_scan(&frame->rows->store, &scan, err);
 }
 
-struct visitor {
-	frame_visit *visit;
-	void *arg;
-};
-
-static int visit_values(void *arg, const struct row_block *block, size_t thread, struct error *err)
+struct row_cursor frame_cursor(const struct frame *frame, size_t field, struct error *err)
 {
-	const struct visitor *visitor = arg;
-	int status = 0;
+	struct row_scan scan = { .first = field, .fields = 1, .members = frame->members };
 
-	(void)thread;
-	for (size_t i = 0; i < block->count && status == 0; i++)
-		status = visitor->visit(visitor->arg, block->values[i], err);
-	return status;
-}
-
-int frame_each(const struct frame *frame, size_t field, frame_visit *visit, void *arg,
-	       struct error *err)
-{
-	struct visitor visitor = { visit, arg };
-	struct row_scan scan = {
-		.first = field, .fields = 1, .visit = visit_values, .arg = &visitor
-	};
-
-	return scan_members(frame, scan, err);
+	return (struct row_cursor){ .store = &frame->rows->store, .scan = scan, .err = err };
 }
 
 /* Each column is summed row by row, so that the result does not depend on the blocks. */
@@ -263,31 +243,20 @@ int frame_count_words(const struct frame *frame, struct error *err)
 	return frame->words ? scan_members(frame, scan, err) : 0;
 }
 
-struct label_counter {
-	struct word *labels;
-	struct label_list *list;
-};
-
-static int count_label(void *arg, double id, struct error *err)
-{
-	struct label_counter *counter = arg;
-	struct word *label = &counter->labels[(uint32_t)id];
-	struct label_list *list = counter->list;
-
-	(void)err;
-	label->times++;
-	if (!list || (label->times > 1 && list->count >= LABEL_LOOKED))
-		return 0;
-	ARRAY_APPEND(list->texts, list->count, label->text);
-	return 0;
-}
-
 int frame_count_labels(const struct frame *frame, struct label_list *list, struct error *err)
 {
 	struct vocabulary *labels = &frame->rows->strings[FIELD_LABEL];
-	struct label_counter counter = { labels->words, list };
+	SCOPED(row_cursor_release)
+	struct row_cursor rows = frame_cursor(frame, frame->numbers + FIELD_LABEL, err);
 
 	for (size_t id = 0; id < labels->count; id++)
 		labels->words[id].times = 0;
-	return frame_each(frame, frame->numbers + FIELD_LABEL, count_label, &counter, err);
+	for (double id; row_next(&rows, &id);) {
+		struct word *label = &labels->words[(uint32_t)id];
+
+		label->times++;
+		if (list && (label->times == 1 || list->count < LABEL_LOOKED))
+			ARRAY_APPEND(list->texts, list->count, label->text);
+	}
+	return rows.status;
 }

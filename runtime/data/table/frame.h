@@ -78,11 +78,8 @@ void frame_drop_row(struct frame *frame, size_t row); /* `row` indexes the store
 /* Moves the rows that are marked in held[frame->count] to `out`, which `frame` must outlive. */
 void frame_split(struct frame *frame, const bool *held, struct frame *out);
 
-/* Returns 0 to continue, 1 to end the pass, or -1. */
-typedef int frame_visit(void *arg, double value, struct error *err);
-/* Calls `visit` with one field of each row of the frame, in order. */
-int frame_each(const struct frame *frame, size_t field, frame_visit *visit, void *arg,
-	       struct error *err);
+/* Begins to read one field of each row of the frame, in order. */
+struct row_cursor frame_cursor(const struct frame *frame, size_t field, struct error *err);
 
 /* Calls schema_table_learn_number for each numeric column. Fails if one has only missing values. */
 int frame_learn_scaling(const struct frame *train, struct schema_table *schema, bool imputes,

@@ -9,7 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/limit.h"
@@ -146,11 +145,7 @@ struct row_pass {
 	const struct row_store *store;
 	const struct row_scan *scan;
 	size_t next;
-	struct row_loader {
-		const struct row_extent *extent;
-		struct row_block block;
-		struct buf encodings, packed;
-	} loaders[ROW_THREADS];
+	struct row_loader loaders[ROW_THREADS];
 };
 
 static int take_block(void *arg, size_t thread, struct error *err)
@@ -196,12 +191,9 @@ static void select_rows(struct row_block *block, const struct row_scan *scan)
 	block->count = kept;
 }
 
-static int load_block(void *arg, size_t thread, struct error *err)
+static int read_block(const struct row_store *store, const struct row_scan *scan,
+		      struct row_loader *loader, struct error *err)
 {
-	struct row_pass *pass = arg;
-	const struct row_scan *scan = pass->scan;
-	const struct row_store *store = pass->store;
-	struct row_loader *loader = &pass->loaders[thread];
 	struct row_block *block = &loader->block;
 	size_t count = loader->extent->count, end = scan->first + scan->fields, bytes = 0;
 	char *encodings = buf_reserve(&loader->encodings, store->fields), *packed;
@@ -230,8 +222,24 @@ static int load_block(void *arg, size_t thread, struct error *err)
 	}
 	if (scan->members)
 		select_rows(block, scan);
-	if (scan->prepare)
-		scan->prepare(scan->arg, block, thread);
+	return 0;
+}
+
+static void loader_release(struct row_loader *loader)
+{
+	row_block_release(&loader->block);
+	buf_release(&loader->encodings);
+	buf_release(&loader->packed);
+}
+
+static int load_block(void *arg, size_t thread, struct error *err)
+{
+	struct row_pass *pass = arg;
+
+	if (read_block(pass->store, pass->scan, &pass->loaders[thread], err) < 0)
+		return -1;
+	if (pass->scan->prepare)
+		pass->scan->prepare(pass->scan->arg, &pass->loaders[thread].block, thread);
 	return 0;
 }
 
@@ -249,9 +257,7 @@ int row_store_scan(const struct row_store *store, const struct row_scan *scan, s
 {
 	struct row_pass pass = { .store = store, .scan = scan };
 	struct pipeline pipeline = { take_block, load_block, visit_block, &pass };
-	/* A wide table is scanned once per column, which is too little work to start threads. */
-	bool narrow = scan->fields == 1 && store->fields > 100;
-	size_t threads = store->block_count > 1 && !narrow ? limit_cpus() : 1;
+	size_t threads = store->block_count > 1 ? limit_cpus() : 1;
 	int status;
 
 	if (scan->fields == 0)
@@ -259,10 +265,34 @@ int row_store_scan(const struct row_store *store, const struct row_scan *scan, s
 	if (spool_flush(store->spool, err) < 0)
 		return -1;
 	status = pipeline_run(&pipeline, threads < ROW_THREADS ? threads : ROW_THREADS, err);
-	for (size_t i = 0; i < ROW_THREADS; i++) {
-		row_block_release(&pass.loaders[i].block);
-		buf_release(&pass.loaders[i].encodings);
-		buf_release(&pass.loaders[i].packed);
-	}
+	for (size_t i = 0; i < ROW_THREADS; i++)
+		loader_release(&pass.loaders[i]);
 	return status;
+}
+
+bool row_next(struct row_cursor *cursor, double *value)
+{
+	const struct row_store *store = cursor->store;
+	const struct table_conversion *conversion = store->conversion;
+
+	while (cursor->next_row == cursor->loader.block.count) {
+		if (cursor->next_block == store->block_count)
+			return false;
+		cursor->loader.extent = &store->blocks[cursor->next_block++];
+		cursor->next_row = 0;
+		if (spool_flush(store->spool, cursor->err) < 0 ||
+		    read_block(store, &cursor->scan, &cursor->loader, cursor->err) < 0 ||
+		    cache_progress(conversion->writer, (uint64_t)conversion->done, cursor->err) <
+			    0) {
+			cursor->status = -1;
+			return false;
+		}
+	}
+	*value = cursor->loader.block.values[cursor->next_row++];
+	return true;
+}
+
+void row_cursor_release(struct row_cursor *cursor)
+{
+	loader_release(&cursor->loader);
 }

@@ -7,7 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct buf;
+#include "lib/base/buf.h"
+
 struct cache_writer;
 struct error;
 struct spool;
@@ -55,6 +56,22 @@ struct row_scan {
 	void *arg;
 };
 
+struct row_loader {
+	const struct row_extent *extent;
+	struct row_block block;
+	struct buf encodings, packed;
+};
+
+/* Reads one field row by row. Set the first three members; zero the rest. */
+struct row_cursor {
+	const struct row_store *store;
+	struct row_scan scan; /* without functions */
+	struct error *err;
+	int status; /* -1 after a failure */
+	size_t next_block, next_row;
+	struct row_loader loader;
+};
+
 static inline bool row_is_member(const uint64_t *members, size_t row)
 {
 	return !members || members[row / 64] >> row % 64 & 1;
@@ -77,5 +94,7 @@ void row_block_pack(const struct row_block *block, size_t first, size_t end, str
 int row_store_add(struct row_store *store, const struct row_block *block, const struct buf *packed,
 		  struct error *err);
 int row_store_scan(const struct row_store *store, const struct row_scan *scan, struct error *err);
+bool row_next(struct row_cursor *cursor, double *value); /* false at the end, or on failure */
+void row_cursor_release(struct row_cursor *cursor);
 
 #endif

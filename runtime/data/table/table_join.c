@@ -11,6 +11,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
+#include "lib/config/words.h"
 #include "lib/system/digest.h"
 #include "runtime/data/core/holdout.h"
 #include "runtime/data/table/frame.h"
@@ -117,60 +118,45 @@ int table_join_check_empty(struct table_join *join, const char *path, struct err
 }
 
 struct row_id {
-	const char *text;
-	uint32_t row; /* index among the rows of the frame */
+	const char *text; /* first, for words_compare */
+	uint32_t row;	  /* index among the rows of the frame */
 };
-
-struct id_list {
-	const struct vocabulary *strings;
-	struct row_id *rows;
-	size_t count;
-	bool *seen; /* [strings->count] */
-	size_t missing, repeated;
-	size_t first; /* the first row whose ID is missing or repeated, from 1 */
-};
-
-static int list_id(void *arg, double string, struct error *err)
-{
-	struct id_list *ids = arg;
-
-	(void)err;
-	if (isnan(string)) {
-		ids->missing++;
-	} else {
-		ids->repeated += ids->seen[(size_t)string];
-		ids->seen[(size_t)string] = true;
-		ids->rows[ids->count] = (struct row_id){ ids->strings->words[(size_t)string].text,
-							 (uint32_t)ids->count };
-	}
-	ids->count++;
-	if (!ids->first && ids->missing + ids->repeated)
-		ids->first = ids->count;
-	return 0;
-}
 
 /* Lists the IDs of the frame's rows, followed by those of *dropped rows with missing values. The
  * caller frees *out, even after a failure. */
 static int list_ids(struct row_id **out, size_t *dropped, struct table_join *join,
 		    const struct frame *frame, struct error *err)
 {
-	struct id_list ids = { .strings = &frame->rows->strings[FIELD_GROUP] };
-	int status;
+	SCOPED(row_cursor_release)
+	struct row_cursor rows = frame_cursor(frame, frame->numbers + FIELD_GROUP, err);
+	const struct vocabulary *strings = &frame->rows->strings[FIELD_GROUP];
+	SCOPED_FREE bool *seen = xcalloc(strings->count, sizeof(*seen));
+	size_t row = 0, missing = 0, repeated = 0;
+	size_t first = 0; /* the first row whose ID is missing or repeated, from 1 */
 
-	*out = ids.rows = xcalloc(frame->count + ids.strings->count, sizeof(*ids.rows));
-	ids.seen = xcalloc(ids.strings->count, sizeof(*ids.seen));
-	status = frame_each(frame, frame->numbers + FIELD_GROUP, list_id, &ids, err);
-	for (size_t i = 0; i < ids.strings->count; i++)
-		if (!ids.seen[i])
-			ids.rows[frame->count + (*dropped)++].text = ids.strings->words[i].text;
-	free(ids.seen);
-	if (status < 0 || !ids.first)
-		return status;
+	*out = xcalloc(frame->count + strings->count, sizeof(**out));
+	for (double id; row_next(&rows, &id); row++) {
+		if (isnan(id)) {
+			missing++;
+		} else {
+			repeated += seen[(size_t)id];
+			seen[(size_t)id] = true;
+			(*out)[row] =
+				(struct row_id){ strings->words[(size_t)id].text, (uint32_t)row };
+		}
+		if (!first && missing + repeated)
+			first = row + 1;
+	}
+	for (size_t i = 0; i < strings->count; i++)
+		if (!seen[i])
+			(*out)[frame->count + (*dropped)++].text = strings->words[i].text;
+	if (rows.status < 0 || !first)
+		return rows.status;
 	join->discreet = true;
 	return error_file(err, frame->path,
 			  "has %zu row%s without an ID and %zu with the ID of an earlier row "
 			  "(first in data row %zu); give each row its own value of data.id",
-			  ids.missing, ids.missing == 1 ? "" : "s", ids.repeated, ids.first);
+			  missing, missing == 1 ? "" : "s", repeated, first);
 }
 
 /* Removes the differences that spreadsheets and databases introduce: blanks, case, leading zeros
@@ -205,11 +191,6 @@ static char *digest_ids(const char *key, const struct row_id *ids, size_t count)
 	return digests;
 }
 
-static int compare_ids(const void *a, const void *b)
-{
-	return strcmp(((const struct row_id *)a)->text, ((const struct row_id *)b)->text);
-}
-
 /* Keeps the matched rows in the frame and in `ids`, which it sorts. NULL matches all rows. */
 static void keep_matched(struct frame *frame, struct row_id *ids, const char *matched)
 {
@@ -226,7 +207,7 @@ static void keep_matched(struct frame *frame, struct row_id *ids, const char *ma
 	}
 	frame_split(frame, unmatched, &rest);
 	frame_release(&rest);
-	qsort(ids, kept, sizeof(*ids), compare_ids);
+	qsort(ids, kept, sizeof(*ids), words_compare);
 }
 
 /* Draws the test rows by their position in `ids`, so that all hosts draw the same. */

@@ -26,20 +26,17 @@ static double spooled_value(const void *values, size_t i)
 	return ((const double *)values)[i];
 }
 
-static int spool_value(void *spool, double value, struct error *err)
-{
-	return spool_append(spool, &value, sizeof(value), err);
-}
-
 /* `spool` is scratch space for the column, which statistics_of reads several times. */
 static int summarise_values(struct json *to, const struct frame *train, size_t field,
 			    struct spool *spool, size_t least, struct error *err)
 {
+	SCOPED(row_cursor_release) struct row_cursor rows = frame_cursor(train, field, err);
+	int status = spool_resize(spool, 0, err);
 	const void *values;
 
-	if (spool_resize(spool, 0, err) < 0 ||
-	    frame_each(train, field, spool_value, spool, err) < 0 ||
-	    !(values = spool_map(spool, err)))
+	for (double value; status == 0 && row_next(&rows, &value);)
+		status = spool_append(spool, &value, sizeof(value), err);
+	if (status < 0 || rows.status < 0 || !(values = spool_map(spool, err)))
 		return -1;
 	json_add(to, "values", statistics_of(spooled_value, values, train->count, least));
 	return 0;

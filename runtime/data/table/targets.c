@@ -41,34 +41,24 @@ static int blame_label(const struct frame *frame, const char *label, struct erro
 	return frame_blame(place->path, place->line, err);
 }
 
-static int drop_rows(void *arg, const struct row_block *block, size_t thread, struct error *err)
-{
-	struct frame *frame = arg;
-	const struct word *labels = frame->rows->strings[FIELD_LABEL].words;
-
-	(void)thread;
-	(void)err;
-	for (size_t i = 0; i < block->count; i++)
-		if (row_is_member(frame->members, block->first + i) &&
-		    numeral_missing(labels[(uint32_t)block->values[i]].text))
-			frame_drop_row(frame, block->first + i);
-	return 0;
-}
-
 int targets_drop_missing(const struct targets *targets, struct frame *frame, struct buf *notes,
 			 struct error *err)
 {
 	const struct vocabulary *labels = &frame->rows->strings[FIELD_LABEL];
-	struct row_scan scan = {
-		.first = frame->numbers + FIELD_LABEL, .fields = 1, .visit = drop_rows, .arg = frame
-	};
-	size_t before = frame->count, id = 0;
+	SCOPED(row_cursor_release)
+	struct row_cursor rows = frame_cursor(frame, frame->numbers + FIELD_LABEL, err);
+	size_t before = frame->count, id = 0, row = 0;
 
 	while (id < labels->count && !numeral_missing(labels->words[id].text))
 		id++;
 	if (id == labels->count || !targets->drops || targets->classes.kind == LABEL_WORDS)
 		return 0;
-	if (row_store_scan(&frame->rows->store, &scan, err) < 0)
+	rows.scan.members = NULL; /* so that `row` indexes the store */
+	for (double label; row_next(&rows, &label); row++)
+		if (row_is_member(frame->members, row) &&
+		    numeral_missing(labels->words[(uint32_t)label].text))
+			frame_drop_row(frame, row);
+	if (rows.status < 0)
 		return -1;
 	if (frame->count == 0)
 		return error_file(err, frame->path, ": no row has a label; check data.label");
@@ -116,33 +106,19 @@ int targets_learn_classes(struct targets *targets, struct frame *train, struct b
 	return status;
 }
 
-static int add_to_mean(void *arg, double value, struct error *err)
-{
-	struct statistics *moments = arg;
-
-	(void)err;
-	moments->mean += value / moments->count;
-	return 0;
-}
-
-static int add_to_squares(void *arg, double value, struct error *err)
-{
-	struct statistics *moments = arg;
-
-	(void)err;
-	moments->squares += pow(value - moments->mean, 2) / moments->count;
-	return 0;
-}
-
 int targets_learn_scale(struct schema_table *schema, const struct frame *train, struct buf *notes,
 			struct error *err)
 {
 	struct statistics moments = { .count = (double)train->count };
 	size_t field = train->numbers + FIELD_LABEL;
+	SCOPED(row_cursor_release) struct row_cursor rows = frame_cursor(train, field, err);
+	SCOPED(row_cursor_release) struct row_cursor again = frame_cursor(train, field, err);
 
-	if (csv_note_magnitudes(train, notes, err) < 0 ||
-	    frame_each(train, field, add_to_mean, &moments, err) < 0 ||
-	    frame_each(train, field, add_to_squares, &moments, err) < 0)
+	for (double value; row_next(&rows, &value);)
+		moments.mean += value / moments.count;
+	for (double value; rows.status == 0 && row_next(&again, &value);)
+		moments.squares += pow(value - moments.mean, 2) / moments.count;
+	if (rows.status < 0 || again.status < 0 || csv_note_magnitudes(train, notes, err) < 0)
 		return -1;
 	schema->target_shift = moments.mean;
 	schema->target_scale = statistics_deviation(&moments, 1); /* already a mean square */
@@ -195,56 +171,56 @@ int targets_map_classes(float **out, const struct targets *targets, const struct
 	return 0;
 }
 
-/* Writes the class or the group of each row to a scratch file. */
-struct holdout_keys {
-	struct spool *spool;
-	float *classes;
-	uint32_t *groups; /* for each string ID, 1 + its index by first occurrence; 0: not seen */
-	uint32_t group_count;
-};
-
-static int spool_class(void *arg, double id, struct error *err)
+static int spool_classes(struct spool *spool, const struct frame *frame, const float *classes,
+			 struct error *err)
 {
-	struct holdout_keys *keys = arg;
+	SCOPED(row_cursor_release)
+	struct row_cursor rows = frame_cursor(frame, frame->numbers + FIELD_LABEL, err);
 
-	return spool_append(keys->spool, &keys->classes[(uint32_t)id], sizeof(float), err);
+	for (double id; row_next(&rows, &id);)
+		if (spool_append(spool, &classes[(uint32_t)id], sizeof(*classes), err) < 0)
+			return -1;
+	return rows.status;
 }
 
-/* A row without a group is a group of its own. */
-static int spool_group(void *arg, double id, struct error *err)
+/* Numbers the groups by their first occurrence. A row without a group is a group of its own. */
+static int spool_groups(struct spool *spool, const struct frame *frame, struct error *err)
 {
-	struct holdout_keys *keys = arg;
-	uint32_t own = 0, *known = isnan(id) ? &own : &keys->groups[(uint32_t)id], group;
+	SCOPED(row_cursor_release)
+	struct row_cursor rows = frame_cursor(frame, frame->numbers + FIELD_GROUP, err);
+	SCOPED_FREE uint32_t *groups =
+		xcalloc(frame->rows->strings[FIELD_GROUP].count, sizeof(*groups));
+	uint32_t count = 0;
 
-	if (!*known)
-		*known = ++keys->group_count;
-	group = *known - 1;
-	return spool_append(keys->spool, &group, sizeof(group), err);
+	for (double id; row_next(&rows, &id);) {
+		uint32_t own = 0, *known = isnan(id) ? &own : &groups[(uint32_t)id];
+
+		if (!*known)
+			*known = ++count;
+		if (spool_append(spool, &(uint32_t){ *known - 1 }, sizeof(uint32_t), err) < 0)
+			return -1;
+	}
+	return rows.status;
 }
 
 int targets_hold_out(const struct targets *targets, struct frame *train, struct frame *test,
 		     double share, bool by_group, uint64_t seed, struct error *err)
 {
-	SCOPED_FREE uint32_t *groups =
-		xcalloc(train->rows->strings[FIELD_GROUP].count, sizeof(*groups));
 	SCOPED_FREE float *classes = NULL;
 	SCOPED_FREE bool *held = NULL;
-	struct holdout_keys keys = {
-		.spool = cache_scratch(train->rows->store.conversion->writer, err), .groups = groups
-	};
+	struct spool *keys = cache_scratch(train->rows->store.conversion->writer, err);
 	const void *mapped = NULL;
 
-	if (!keys.spool || targets_map_classes(&classes, targets, train, NULL, err) < 0)
+	if (!keys || targets_map_classes(&classes, targets, train, NULL, err) < 0)
 		return -1;
-	keys.classes = classes;
 	if ((by_group || !targets->regress) &&
-	    (frame_each(train, train->numbers + (by_group ? FIELD_GROUP : FIELD_LABEL),
-			by_group ? spool_group : spool_class, &keys, err) < 0 ||
-	     !(mapped = spool_map(keys.spool, err))))
+	    ((by_group ? spool_groups(keys, train, err)
+		       : spool_classes(keys, train, classes, err)) < 0 ||
+	     !(mapped = spool_map(keys, err))))
 		return -1;
 	held = by_group ? holdout_choose_groups(train->count, share, seed, mapped)
 			: holdout_choose(train->count, share, seed, mapped,
 					 targets_class_count(targets));
 	frame_split(train, held, test);
-	return spool_resize(keys.spool, 0, err);
+	return spool_resize(keys, 0, err);
 }

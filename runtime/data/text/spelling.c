@@ -11,6 +11,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/unicode.h"
 #include "lib/base/utf8.h"
+#include "lib/config/words.h"
 
 /* Unicode's canonical compositions for European languages: each letter, then the letter with the
  * accent. */
@@ -95,7 +96,7 @@ char *spelling_casefold(const char *word)
 }
 
 struct folded {
-	char *text;
+	char *text; /* first, for words_compare */
 	const char *word;
 };
 
@@ -133,11 +134,6 @@ static char *fold(const char *word)
 	return buf_take(&out);
 }
 
-static int by_text(const void *a, const void *b)
-{
-	return strcmp(((const struct folded *)a)->text, ((const struct folded *)b)->text);
-}
-
 bool spelling_find_variants(const char *const *words, size_t count, const char **one,
 			    const char **other)
 {
@@ -146,7 +142,7 @@ bool spelling_find_variants(const char *const *words, size_t count, const char *
 
 	for (size_t i = 0; i < count; i++)
 		folded[i] = (struct folded){ .text = fold(words[i]), .word = words[i] };
-	qsort(folded, count, sizeof(*folded), by_text);
+	qsort(folded, count, sizeof(*folded), words_compare);
 	for (size_t i = 1; i < count && !found; i++) {
 		found = folded[i].text[0] && strcmp(folded[i - 1].text, folded[i].text) == 0;
 		*one = folded[i - 1].word;
