@@ -39,7 +39,8 @@ def expand(gradient: Tensor, left: Tensor, right: Tensor, scale: float) -> None:
 
 
 class Factors:
-    """The residuals of a replica's matrices. Other tensors pass through in place of a factor."""
+    """The residuals of a replica's matrices. Other tensors pass through in place of a factor.
+    The choice between the two must match cost_factors_rank in lib/plan/cost_bytes.c."""
 
     def __init__(self, memory: Tensor, rank: int, views: list[Tensor],
                  device: torch.device) -> None:

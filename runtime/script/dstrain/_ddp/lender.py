@@ -15,7 +15,7 @@ from torch import nn
 from .._group.usage import usage
 from .._patch import intercept
 from . import trial
-from .rows import Arguments, Division, Forward, Indivisible, Pass, Peers, divide, loans_for
+from .rows import Arguments, Division, Forward, Indivisible, Pass, Peers, divide, loans_for, slowest
 from .state import state_of
 
 GAIN = 1.04  # required of a new division
@@ -130,12 +130,10 @@ class Lender:
 
     def _follow(self, speeds: tuple[float, ...]) -> None:
         """The speed of a shared or virtual machine changes within seconds."""
-        def seconds(division: Division) -> float:
-            return max(size / speed for size, speed in zip(divide(self.equal, division), speeds))
-
         if self.division and all(speeds):
             best = self.division._replace(speeds=speeds)
-            if seconds(self.division) > GAIN * seconds(best):
+            now_s = slowest(divide(self.equal, self.division), speeds)
+            if now_s > GAIN * slowest(divide(self.equal, best), speeds):
                 self.division = best
 
     def _call(self, forward: Forward, /, *args: object, **options: object) -> object:

@@ -64,6 +64,10 @@ def divide(equal: tuple[int, ...], division: Division | None) -> tuple[int, ...]
     return tuple(sizes)
 
 
+def slowest(sizes: Sequence[int], speeds: Sequence[float]) -> float:
+    return max(size / speed for size, speed in zip(sizes, speeds))
+
+
 def loans_for(equal: Sequence[int], sizes: Sequence[int]) -> list[Loan]:
     surplus = [own - size for own, size in zip(equal, sizes)]
     loans = []

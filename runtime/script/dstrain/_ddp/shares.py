@@ -25,7 +25,7 @@ from .._torch.tensors import capturing
 from .lender import GAIN, Lender, Phase, clock
 from .memory import keep_heap
 from .replica import DdpReplica
-from .rows import Division, Peers, divide
+from .rows import Division, Peers, divide, slowest
 from .samples import rows_of
 from .trial import LOCAL_GRADIENTS
 
@@ -52,10 +52,8 @@ class Report(NamedTuple):
     wait_s: float
 
 
-def slowest(reports: Sequence[Report], division: Division | None) -> float:
-    """Returns the time of both passes."""
-    sizes = divide(tuple(report.rows for report in reports), division)
-    return BOTH_PASSES * max(r.forward_s * size / r.rows for r, size in zip(reports, sizes))
+def passes_time(reports: Sequence[Report]) -> float:
+    return BOTH_PASSES * max(report.forward_s for report in reports)
 
 
 def step_time(reports: Sequence[Report]) -> float:
@@ -69,8 +67,7 @@ def is_worthwhile(before_s: float, after_s: float) -> bool:
 def time_without(reports: Sequence[Report], ranks: list[int]) -> float:
     """Estimates a step of the other ranks with the same global batch, from one of equal batches."""
     others = [report for rank, report in enumerate(reports) if rank not in ranks]
-    passes_s = slowest(others, None)
-    if slowest(reports, None) < SLOW * passes_s:
+    if passes_time(reports) < SLOW * passes_time(others):
         return float("inf")
     busy_s = max(report.step_s - report.wait_s for report in others)
     return busy_s * len(reports) / len(others) + min(report.wait_s for report in reports)
@@ -245,7 +242,8 @@ class Shares:
                         tuple(r.limit for r in reports))
         if current:
             return current._replace(limits=best.limits)
-        before_s, after_s = slowest(reports, None), slowest(reports, best)
+        before_s = passes_time(reports)
+        after_s = BOTH_PASSES * slowest(divide(tuple(r.rows for r in reports), best), best.speeds)
         if before_s < GAIN * after_s:
             return None
         if self._rule != "auto":
