@@ -159,7 +159,7 @@ int hosts_check(const struct hosts *hosts, const struct job_load *load, size_t f
 	struct error err;
 	int status;
 
-	if (provision_collect(&files, NULL, 0, hosts_remote(hosts), &err) < 0 ||
+	if (provision_collect(&files, hosts_remote(hosts), &err) < 0 ||
 	    (script && train_environment_preview(&files.environment, load, hosts, &err) < 0))
 		return output_failure(EXIT_FAILED, &err);
 	status = doctor(hosts, &files, fanout, script, &findings) ? EXIT_FAILED : EXIT_DONE;

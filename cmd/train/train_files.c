@@ -41,7 +41,7 @@ int train_files(struct train *train, struct error *err)
 	bool uploads = train_is_remote(train);
 
 	if (job_record_collect(&train->inputs, train->load, err) < 0 ||
-	    provision_collect(&train->files, NULL, 0, uploads, err) < 0)
+	    provision_collect(&train->files, uploads, err) < 0)
 		return -1;
 	for (size_t i = 0; i < train->inputs.count; i++)
 		if (add_input(train, &train->inputs.files[i], err) < 0)

@@ -5,7 +5,6 @@
  */
 #include "lib/hub/download.h"
 
-#include <errno.h>
 #include <limits.h>
 #include <math.h>
 #include <stdio.h>
@@ -414,8 +413,8 @@ int download_file(const struct download_site *site, const char *resource, const 
 		return 0;
 	partial = xasprintf("%s" PARTIAL, path);
 	status = retrieve(&info, site, resource, partial, &why);
-	if (status == 0 && rename(partial, path) < 0)
-		status = error_set(&why, "cannot rename '%s': %s", partial, strerror(errno));
+	if (status == 0)
+		status = file_rename(partial, path, &why);
 	if (status < 0)
 		error_set(err, "cannot download '%s': %s%s", resource, why.text,
 			  size_or_zero(partial) ? "; repeat the command to continue" : "");

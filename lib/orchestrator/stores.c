@@ -144,7 +144,7 @@ static void seat_former(struct stores *stores)
 
 	if (!file_exists(backup_local_store(stores->backup)) ||
 	    run_file_hosts(&stores->former, stores->env.run_dir, RUNDIR_HOSTS, IGNORE_ERROR) < 0 ||
-	    provision_collect(&binary, NULL, 0, true, IGNORE_ERROR) < 0)
+	    provision_collect(&binary, true, IGNORE_ERROR) < 0)
 		return;
 	log_info("looking for the newest checkpoint on the hosts");
 	status = xcalloc(stores->former.count, sizeof(*status));

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
-#include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/links/links.h"

@@ -2,7 +2,6 @@
 #include "lib/plan/cost.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/plan/cost_stage.h"

@@ -5,7 +5,6 @@
 #include <math.h>
 #include <stdbool.h>
 #include <stdint.h>
-#include <stdlib.h>
 
 #include "lib/plan/cost_stage.h"
 #include "lib/plan/cost_work.h"

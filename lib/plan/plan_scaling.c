@@ -2,7 +2,6 @@
 #include "lib/plan/plan_scaling.h"
 
 #include <math.h>
-#include <stdlib.h>
 
 #include "lib/base/memory.h"
 #include "lib/base/numbers.h"

@@ -8,7 +8,6 @@
 #include <linux/fs.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
-#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -122,11 +121,8 @@ int backup_store_clone(const char *object, const char *path, struct error *err)
 	SCOPED(file_close) int from = open(object, O_RDONLY | O_CLOEXEC);
 	SCOPED(file_close)
 	int to = from < 0 ? -1 : open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-	ssize_t copied = to < 0 ? -1 : ioctl(to, FICLONE, from) != 0;
 
-	while (copied > 0)
-		copied = sendfile(to, from, NULL, INT32_MAX);
-	if (copied == 0 && fdatasync(to) == 0)
+	if (to >= 0 && file_copy(to, from) == 0 && fdatasync(to) == 0)
 		return 0;
 	output_write_error(path, err);
 	unlink(path);

@@ -14,7 +14,6 @@
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/directory.h"
 #include "lib/system/file.h"
-#include "lib/system/folder.h"
 
 enum { MOST_BYTES = 1 << 20 }; /* beyond this, only subdirectories are recorded */
 

@@ -1,10 +1,8 @@
 /* Removes and replaces checkpoints, but never the files that users have added. */
 #include "lib/rundir/checkpoint_removal.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -81,13 +79,6 @@ int checkpoint_remove(const char *dir, struct error *err)
 	return status;
 }
 
-static int move(const char *from, const char *to, struct error *err)
-{
-	if (rename(from, to) < 0)
-		return error_set(err, "cannot rename '%s' to '%s': %s", from, to, strerror(errno));
-	return 0;
-}
-
 /* The user's files keep their path, so their directory gets a note instead of another name. */
 int checkpoint_prune(const char *dir, const char *temporary, struct error *err)
 {
@@ -96,7 +87,8 @@ int checkpoint_prune(const char *dir, const char *temporary, struct error *err)
 
 	if (!owned_has_others(dir, (const char *const *)names) &&
 	    checkpoint_remove(temporary, err) == 0) {
-		status = move(dir, temporary, err) < 0 ? -1 : checkpoint_remove(temporary, err);
+		status = file_rename(dir, temporary, err) < 0 ? -1
+							      : checkpoint_remove(temporary, err);
 	} else {
 		status = file_write_unsynced(note, "", 0, err) < 0 ? -1
 								   : checkpoint_remove(dir, err);
@@ -114,7 +106,7 @@ static int move_file(const char *from_dir, const char *to_dir, const char *name,
 {
 	SCOPED_FREE char *from = path_join(from_dir, name), *to = path_join(to_dir, name);
 
-	return move(from, to, err);
+	return file_rename(from, to, err);
 }
 
 /* Moves the files into a directory that has files of the user's; the manifest comes last. */
@@ -144,5 +136,6 @@ int checkpoint_install(const struct manifest *manifest, const char *temporary, c
 	status = checkpoint_remove(dir, err);
 	if (status < 0)
 		return -1;
-	return status == 0 ? move(temporary, dir, err) : merge(manifest, temporary, dir, err);
+	return status == 0 ? file_rename(temporary, dir, err)
+			   : merge(manifest, temporary, dir, err);
 }

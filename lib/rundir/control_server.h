@@ -18,7 +18,6 @@ struct error;
 struct json;
 struct pollfd;
 struct control_server;
-struct progress;
 
 enum { CONTROL_SERVER_CLIENTS = 32, CONTROL_SERVER_POLLS = CONTROL_SERVER_CLIENTS + 1 };
 

@@ -1,6 +1,5 @@
 /* Rates of a host over several concurrent flows, to find the limit of its NIC. */
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"

@@ -3,11 +3,14 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <pwd.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
+#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -186,6 +189,22 @@ int file_size(uint64_t *out, const char *path, struct error *err)
 	if (!S_ISREG(about.st_mode))
 		return error_file(err, path, "is not a regular file");
 	*out = (uint64_t)about.st_size;
+	return 0;
+}
+
+int file_copy(int to, int from)
+{
+	ssize_t copied = ioctl(to, FICLONE, from) != 0;
+
+	while (copied > 0)
+		copied = sendfile(to, from, NULL, 1 << 30);
+	return (int)copied;
+}
+
+int file_rename(const char *from, const char *to, struct error *err)
+{
+	if (rename(from, to) < 0)
+		return error_set(err, "cannot rename '%s' to '%s': %s", from, to, strerror(errno));
 	return 0;
 }
 

@@ -35,6 +35,8 @@ int file_save_stream(const char *path, int (*fill)(const void *arg, int fd), con
 /* Like file_write, without fsync: a power failure soon afterwards may leave an empty file. */
 int file_write_unsynced(const char *path, const void *bytes, size_t length, struct error *err);
 int file_write_all(int fd, const void *bytes, size_t length); /* retries; -1 with errno set */
+int file_copy(int to, int from); /* into an empty file, as a clone if possible; -1 with errno set */
+int file_rename(const char *from, const char *to, struct error *err);
 /* The number after `key` in a small file, such as one in /proc; UINT64_MAX if there is none. */
 uint64_t file_number(const char *path, const char *key);
 void file_close(int *fd); /* sets *fd to -1; does nothing if it is -1 */

@@ -5,7 +5,6 @@
 
 #include <fcntl.h>
 #include <string.h>
-#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -21,7 +20,7 @@
 #include "lib/protocol/snapshot.h"
 #include "lib/system/file.h"
 
-enum { KEY_BYTES = 16 << 10, SENT_BYTES = 1 << 30 };
+enum { KEY_BYTES = 16 << 10 };
 
 struct search {
 	const char *root;
@@ -89,16 +88,13 @@ static uint64_t copy_file(const char *root, const struct output_file *file)
 	SCOPED(file_close) int from = open(file->name, O_RDONLY | O_CLOEXEC), to = -1;
 	struct output_file copy = { 0 };
 	struct stat about;
-	ssize_t sent;
 
 	if (lstat(path, &about) == 0)
 		output_file_describe(&copy, &about);
 	if (output_file_is_copy(&copy, file) || (to = mkstemp(temporary)) < 0)
 		return 0;
-	while ((sent = sendfile(to, from, NULL, SENT_BYTES)) > 0)
-		;
 	fchmod(to, file->mode);
-	if (sent == 0 && output_set_time(temporary, file) == 0 &&
+	if (file_copy(to, from) == 0 && output_set_time(temporary, file) == 0 &&
 	    output_move(root, path_base(temporary), name, IGNORE_ERROR) == 0)
 		return file->size;
 	unlink(temporary);

@@ -6,13 +6,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/fs.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/ioctl.h>
-#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -111,13 +108,10 @@ static int fill(int fd, const struct sent_file *sent)
 {
 	SCOPED(file_close)
 	int from = sent->entry.bytes ? -1 : open(sent->cached, O_RDONLY | O_CLOEXEC);
-	ssize_t copied = from < 0 ? -1 : ioctl(fd, FICLONE, from) != 0;
 
 	if (sent->entry.bytes)
 		return file_write_all(fd, sent->entry.bytes, sent->entry.length);
-	while (copied > 0)
-		copied = sendfile(fd, from, NULL, COPIED_BYTES);
-	return (int)copied;
+	return from < 0 ? -1 : file_copy(fd, from);
 }
 
 static int make_file(const char *temporary, const char *path, const struct sent_file *sent,

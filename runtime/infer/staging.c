@@ -136,13 +136,6 @@ int staging_begin(struct staging *staging, const char *target, const char *const
 	return 0;
 }
 
-static int move(const char *from, const char *to, struct error *err)
-{
-	if (rename(from, to) < 0)
-		return error_set(err, "cannot rename '%s' to '%s': %s", from, to, strerror(errno));
-	return 0;
-}
-
 static void discard(const struct staging *staging, const char *path)
 {
 	struct error why;
@@ -158,10 +151,10 @@ static int replace_earlier(const struct staging *staging, struct error *err)
 
 	log_info("replacing the earlier export in '%s'", staging->target);
 	discard(staging, old);
-	if (move(staging->target, old, err) < 0)
+	if (file_rename(staging->target, old, err) < 0)
 		return -1;
-	if (move(staging->path, staging->target, err) < 0) {
-		move(old, staging->target, IGNORE_ERROR);
+	if (file_rename(staging->path, staging->target, err) < 0) {
+		file_rename(old, staging->target, IGNORE_ERROR);
 		return -1;
 	}
 	discard(staging, old);
@@ -175,7 +168,7 @@ int staging_commit(struct staging *staging, struct error *err)
 		return -1;
 	if ((owned_is_marked(staging->target, KIND)
 		     ? replace_earlier(staging, err)
-		     : move(staging->path, staging->target, err)) < 0)
+		     : file_rename(staging->path, staging->target, err)) < 0)
 		return -1;
 	close(staging->fd);
 	free(staging->path);

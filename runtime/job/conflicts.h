@@ -10,7 +10,6 @@
 
 struct error;
 struct job;
-struct part;
 struct problems;
 struct settings;
 

@@ -1,7 +1,6 @@
 /* The Python modules that dstrain provides to users' programs. */
 #include "runtime/script/modules.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -48,9 +47,7 @@ static int write_module(const char *dir, const char *name, const char *text, uns
 		return 0;
 	if (dir_make(parent, err) < 0 || file_write(own, text, strlen(text), err) < 0)
 		return -1;
-	if (rename(own, path) < 0)
-		return error_set(err, "cannot rename '%s': %s", own, strerror(errno));
-	return 0;
+	return file_rename(own, path, err);
 }
 
 /* The directory is named after its contents, so that versions never share one. */

@@ -181,22 +181,19 @@ int provision_add_file(struct provision_files *files, const char *path, bool tra
 	return 0;
 }
 
-int provision_collect(struct provision_files *out, char *const *paths, size_t count, bool travel,
-		      struct error *err)
+int provision_collect(struct provision_files *out, bool travel, struct error *err)
 {
 	struct provision_files files = { .sources = upload_sources_new() };
-	int status = add_program(&files, travel, err);
 
-	for (size_t i = 0; i < count && status == 0; i++)
-		status = provision_add_file(&files, paths[i], travel, err);
-	if (status == 0 && files.programs)
+	if (add_program(&files, travel, err) < 0) {
+		provision_files_release(&files);
+		return -1;
+	}
+	if (files.programs)
 		provision_programs_find(files.programs, files.entries->path,
 					&files.entries->content, files.entries->digest);
-	if (status == 0)
-		*out = files;
-	else
-		provision_files_release(&files);
-	return status;
+	*out = files;
+	return 0;
 }
 
 void provision_files_release(struct provision_files *files)

@@ -78,10 +78,9 @@ struct provision_files {
 	void *open_arg;
 };
 
-/* Collects the dstrain binary (/proc/self/exe) and the given files; a missing file is an error.
- * Computes digests only if `travel` is set, that is, if some host is remote. */
-int provision_collect(struct provision_files *out, char *const *paths, size_t count, bool travel,
-		      struct error *err);
+/* Collects the dstrain binary (/proc/self/exe). Computes digests only if `travel` is set, that is,
+ * if some host is remote. */
+int provision_collect(struct provision_files *out, bool travel, struct error *err);
 /* Adds one more file, unless it is already listed. */
 int provision_add_file(struct provision_files *files, const char *path, bool travel,
 		       struct error *err);

@@ -6,6 +6,7 @@
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/config/setting.h"
@@ -80,13 +81,11 @@ static int solver_check_model(const struct job *job, const struct model *model, 
 
 static bool is_unused(const char *key)
 {
-	static const char *const prefixes[] = { "train.optimizer", "train.schedule", "train.batch",
-						"train.clip", "data.drop_last" };
+	static const char *const patterns[] = { "train.optimizer*", "train.schedule*",
+						"train.batch*",	    "train.clip*",
+						"data.drop_last*",  NULL };
 
-	for (size_t i = 0; i < ARRAY_SIZE(prefixes); i++)
-		if (strncmp(key, prefixes[i], strlen(prefixes[i])) == 0)
-			return true;
-	return false;
+	return path_matches(key, patterns, 0);
 }
 
 /* Lists the keys that differ from their defaults, but have no effect on a solver. */

@@ -30,7 +30,7 @@ static void send_with(struct there *there, const char *path, const struct opt_te
 	size_t count;
 
 	*there = (struct there){ 0 };
-	if (provision_collect(&there->files, NULL, 0, true, &err) < 0 ||
+	if (provision_collect(&there->files, true, &err) < 0 ||
 	    program_inputs_find(&there->inputs, inputs, path, &err) < 0 ||
 	    program_inputs_add(&there->inputs, &there->files, &no_code, &err) < 0)
 		fail_msg("%s", err.text);

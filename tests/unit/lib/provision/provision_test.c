@@ -44,8 +44,9 @@ static void a_host_is_provisioned_once(void **state)
 	(void)state;
 	shell("rm -rf %s/cache", directory);
 	shell("cp %s %s", paths[0], paths[1]);
-	if (provision_collect(&files, paths, 3, true, &err) < 0)
-		fail_msg("%s", err.text);
+	assert_int_equal(provision_collect(&files, true, &err), 0);
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(provision_add_file(&files, paths[i], true, &err), 0);
 	assert_int_equal(files.count, 4); /* the same bytes under two names travel once */
 	if (provision(&there, &host, &files, &err) < 0)
 		fail_msg("%s", err.text);
@@ -71,7 +72,9 @@ static void a_host_is_provisioned_once(void **state)
 	free(copy);
 	provision_files_release(&files);
 	shell("rm %s", paths[1]);
-	assert_int_equal(provision_collect(&files, paths + 1, 1, true, &err), -1);
+	assert_int_equal(provision_collect(&files, true, &err), 0);
+	assert_int_equal(provision_add_file(&files, paths[1], true, &err), -1);
+	provision_files_release(&files);
 	for (int i = 0; i < 3; i++)
 		free(paths[i]);
 	host_sessions_release(&there);
@@ -95,7 +98,7 @@ static void a_host_without_gzip_gets_the_program_as_it_is(void **state)
 	lines = xasprintf("ForceCommand PATH=%s/few /bin/sh -c \"$SSH_ORIGINAL_COMMAND\"",
 			  directory);
 	host = make_host("h", start_server(&other, lines));
-	assert_int_equal(provision_collect(&files, NULL, 0, true, &err), 0);
+	assert_int_equal(provision_collect(&files, true, &err), 0);
 	if (provision(&there, &host, &files, &err) < 0)
 		fail_msg("%s", err.text);
 	assert_int_equal(there.entries->sent, files.entries[0].bytes);
@@ -145,7 +148,7 @@ static void a_host_that_cannot_be_provisioned_says_why(void **state)
 	struct error err;
 
 	(void)state;
-	assert_int_equal(provision_collect(&files, NULL, 0, true, &err), 0);
+	assert_int_equal(provision_collect(&files, true, &err), 0);
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
 		struct process other;
 		struct host host = make_host("h", start_server(&other, cases[i].lines));
@@ -174,7 +177,8 @@ static void a_file_that_changes_before_its_upload_is_refused(void **state)
 		struct provision_files files = { 0 };
 
 		shell("echo 1,1 >%s", path);
-		assert_int_equal(provision_collect(&files, &path, 1, true, &err), 0);
+		assert_int_equal(provision_collect(&files, true, &err), 0);
+		assert_int_equal(provision_add_file(&files, path, true, &err), 0);
 		shell("%s%s", edits[i], path);
 		assert_int_equal(provision(&there, &host, &files, &err), -1);
 		assert_non_null(strstr(err.text, "/table' has changed since the run started"));
@@ -245,7 +249,7 @@ static void a_file_arrives_in_order_over_several_channels(void **state)
 
 	(void)state;
 	shell("head -c 30000000 /dev/urandom >%s", path);
-	assert_int_equal(provision_collect(&files, NULL, 0, true, &err), 0);
+	assert_int_equal(provision_collect(&files, true, &err), 0);
 	assert_int_equal(provision(&there, &host, &files, &err), 0);
 	assert_int_equal(provision_add_file(&files, path, true, &err), 0);
 	digest = files.entries[1].digest;
@@ -282,7 +286,7 @@ static void a_signal_ends_an_upload(void **state)
 
 	(void)state;
 	shell("rm -rf %s/cache", directory);
-	assert_int_equal(provision_collect(&files, NULL, 0, true, &err), 0);
+	assert_int_equal(provision_collect(&files, true, &err), 0);
 	stop_install(false);
 	raise(SIGTERM);
 	assert_int_equal(provision(&there, &host, &files, &err), -1);
@@ -310,7 +314,8 @@ static void a_refused_host_tells_its_memory_and_receives_nothing(void **state)
 
 	(void)state;
 	shell("echo never sent >refused");
-	assert_int_equal(provision_collect(&files, paths, 1, true, &err), 0);
+	assert_int_equal(provision_collect(&files, true, &err), 0);
+	assert_int_equal(provision_add_file(&files, paths[0], true, &err), 0);
 	files.admit = refuse;
 	files.admit_arg = &bytes;
 	assert_int_equal(provision_hosts(&got, &(struct hosts){ .entries = &host, .count = 1 },
