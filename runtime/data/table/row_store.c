@@ -10,9 +10,9 @@
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/stream/pipeline.h"
 #include "lib/system/cache_file.h"
 #include "lib/system/limit.h"
-#include "lib/system/pipeline.h"
 #include "lib/system/spool.h"
 
 static const double scales[] = { 1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9 };

@@ -14,10 +14,10 @@
 #include "lib/base/numbers.h"
 #include "lib/base/slice.h"
 #include "lib/plan/pattern.h"
+#include "lib/system/background.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/exchange/offload.h"
-#include "runtime/sync/core/background.h"
 #include "runtime/sync/core/velocity.h"
 
 struct fragment {

@@ -1,5 +1,5 @@
 /* Processes a sequence of items on several threads, with results in the order of the items. */
-#include "lib/system/pipeline.h"
+#include "lib/stream/pipeline.h"
 
 #include <pthread.h>
 #include <stdatomic.h>

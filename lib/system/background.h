@@ -1,6 +1,6 @@
-/* A thread that runs numbered jobs in order, while the training thread continues. */
-#ifndef DSTRAIN_RUNTIME_SYNC_CORE_BACKGROUND_H
-#define DSTRAIN_RUNTIME_SYNC_CORE_BACKGROUND_H
+/* A thread that runs numbered jobs in order, while its caller continues. */
+#ifndef DSTRAIN_LIB_SYSTEM_BACKGROUND_H
+#define DSTRAIN_LIB_SYSTEM_BACKGROUND_H
 
 #include <stddef.h>
 

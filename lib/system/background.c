@@ -1,5 +1,5 @@
 /* A thread that runs numbered jobs in order. */
-#include "runtime/sync/core/background.h"
+#include "lib/system/background.h"
 
 #include <pthread.h>
 #include <stdbool.h>

@@ -1,6 +1,6 @@
 /* Processes a sequence of items on several threads, with results in the order of the items. */
-#ifndef DSTRAIN_LIB_SYSTEM_PIPELINE_H
-#define DSTRAIN_LIB_SYSTEM_PIPELINE_H
+#ifndef DSTRAIN_LIB_STREAM_PIPELINE_H
+#define DSTRAIN_LIB_STREAM_PIPELINE_H
 
 #include <stddef.h>
 
