@@ -4,103 +4,72 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/system/background.h"
 #include "lib/system/process.h"
-#include "lib/system/thread.h"
-
-/* A program for the thread to start. */
-struct launch {
-	char *const *argv;
-	const int *streams;
-	struct process *process;
-	struct error *err;
-	int status;
-	bool done;
-};
 
 struct ssh_launcher {
-	pthread_t thread;
-	pthread_mutex_t lock;
-	pthread_cond_t changed;
-	struct launch *launch; /* under lock */
-	bool closing;	       /* under lock */
+	struct background *thread;
+	pthread_mutex_t lock; /* held during a launch */
+	struct launch {
+		char *const *argv;
+		const int *streams;
+		struct process *process;
+		struct error *err;
+		int status;
+	} launch;
 };
 
-static void *start_programs(void *arg)
+/* The job itself succeeds, so that the thread starts later programs too. */
+static int start_program(void *arg, size_t number, struct error *err)
 {
-	struct ssh_launcher *launcher = arg;
+	struct launch *launch = arg;
 
-	pthread_mutex_lock(&launcher->lock);
-	while (!launcher->closing) {
-		struct launch *launch = launcher->launch;
-
-		if (launch && !launch->done) {
-			launch->status = process_start_on(launch->process, launch->argv,
-							  launch->streams, launch->err);
-			launch->done = true;
-			pthread_cond_broadcast(&launcher->changed);
-		}
-		pthread_cond_wait(&launcher->changed, &launcher->lock);
-	}
-	pthread_mutex_unlock(&launcher->lock);
-	return NULL;
-}
-
-static void launcher_free(struct ssh_launcher *launcher)
-{
-	pthread_cond_destroy(&launcher->changed);
-	pthread_mutex_destroy(&launcher->lock);
-	free(launcher);
+	(void)number;
+	(void)err;
+	launch->status =
+		process_start_on(launch->process, launch->argv, launch->streams, launch->err);
+	return 0;
 }
 
 int ssh_launcher_open(struct ssh_launcher **out, struct error *err)
 {
-	struct ssh_launcher *launcher = xcalloc(1, sizeof(*launcher));
+	SCOPED_FREE struct ssh_launcher *launcher = xcalloc(1, sizeof(*launcher));
 
-	pthread_mutex_init(&launcher->lock, NULL);
-	pthread_cond_init(&launcher->changed, NULL);
-	if (thread_start(&launcher->thread, start_programs, launcher, err) < 0) {
-		launcher_free(launcher);
+	launcher->thread = background_new(start_program, &launcher->launch, err);
+	if (!launcher->thread)
 		return -1;
-	}
-	*out = launcher;
+	pthread_mutex_init(&launcher->lock, NULL);
+	*out = TAKE(launcher);
 	return 0;
 }
 
 int ssh_launcher_start(struct ssh_launcher *launcher, char *const argv[], const int streams[3],
 		       struct process *out, struct error *err)
 {
-	struct launch launch = { .argv = argv, .streams = streams, .process = out, .err = err };
+	int status;
 
 	pthread_mutex_lock(&launcher->lock);
-	while (launcher->launch)
-		pthread_cond_wait(&launcher->changed, &launcher->lock);
-	launcher->launch = &launch;
-	pthread_cond_broadcast(&launcher->changed);
-	while (!launch.done)
-		pthread_cond_wait(&launcher->changed, &launcher->lock);
-	launcher->launch = NULL;
-	pthread_cond_broadcast(&launcher->changed);
+	launcher->launch = (struct launch){ argv, streams, out, .err = err };
+	background_wait(launcher->thread, background_add(launcher->thread), IGNORE_ERROR);
+	status = launcher->launch.status;
 	pthread_mutex_unlock(&launcher->lock);
-	return launch.status;
+	return status;
 }
 
 void ssh_launcher_close(struct ssh_launcher *launcher)
 {
 	if (!launcher)
 		return;
-	pthread_mutex_lock(&launcher->lock);
-	launcher->closing = true;
-	pthread_cond_broadcast(&launcher->changed);
-	pthread_mutex_unlock(&launcher->lock);
-	pthread_join(launcher->thread, NULL);
-	launcher_free(launcher);
+	background_free(launcher->thread);
+	pthread_mutex_destroy(&launcher->lock);
+	free(launcher);
 }
 
 int ssh_launcher_pair(int *ours, int *theirs, struct error *err)

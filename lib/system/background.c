@@ -4,11 +4,11 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/system/clock.h"
+#include "lib/system/thread.h"
 
 struct background {
 	background_job *job;
@@ -71,20 +71,16 @@ static void background_destroy(struct background *background)
 	free(background);
 }
 
-struct background *background_new(const char *name, background_job *job, void *arg,
-				  struct error *err)
+struct background *background_new(background_job *job, void *arg, struct error *err)
 {
 	struct background *background = xcalloc(1, sizeof(*background));
-	int problem;
 
 	background->job = job;
 	background->arg = arg;
 	pthread_mutex_init(&background->lock, NULL);
 	pthread_cond_init(&background->changed, NULL);
-	problem = pthread_create(&background->thread, NULL, run_jobs, background);
-	if (problem == 0)
+	if (thread_start(&background->thread, run_jobs, background, err) == 0)
 		return background;
-	error_set(err, "cannot start the %s: %s", name, strerror(problem));
 	background_destroy(background);
 	return NULL;
 }

@@ -10,9 +10,7 @@ struct error;
 /* Jobs are numbered from 0. After a failure, no further job runs. */
 typedef int background_job(void *arg, size_t number, struct error *err);
 
-/* `name` describes the thread in an error message. */
-struct background *background_new(const char *name, background_job *job, void *arg,
-				  struct error *err);
+struct background *background_new(background_job *job, void *arg, struct error *err);
 /* Queues the next job, and returns the number of jobs so far. */
 size_t background_add(struct background *background);
 /* Blocks until the first `count` jobs have run. Fails if one of them has failed. */

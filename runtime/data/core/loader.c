@@ -2,10 +2,11 @@
  * step. */
 #include "runtime/data/core/loader.h"
 
-#include <pthread.h>
 #include <stdlib.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
+#include "lib/system/background.h"
 #include "runtime/data/core/data.h"
 #include "runtime/device/rng.h"
 
@@ -15,8 +16,6 @@ enum {
 	RESIDENT = 64 << 20, /* bytes of mapped test samples whose pages are kept */
 };
 
-enum state { IDLE, REQUESTED, READY };
-
 struct loader {
 	struct loader_env env;
 	size_t most; /* maximum batch size of this rank */
@@ -25,14 +24,11 @@ struct loader {
 	float *spare;	 /* buffer for one sample */
 	size_t region;	 /* position of the last test batch in its files, in units of RESIDENT */
 
-	pthread_t thread;
-	bool ahead; /* a prefetch thread runs */
-	pthread_mutex_t lock;
-	pthread_cond_t changed;
-	enum state state; /* lock */
-	size_t step;	  /* lock: the step requested, or ready */
-	size_t next;	  /* lock: index of the batch to fill; the other one is in use */
-	bool ended;	  /* lock */
+	/* The prefetch thread reads `step` and `next`, which are constant during its job. */
+	struct background *ahead; /* that thread, or NULL */
+	size_t job;  /* the number of jobs that complete the prefetch; 0: nothing is prefetched */
+	size_t step; /* of the prefetch */
+	size_t next; /* index of the batch to fill; the other one is in use */
 };
 
 static const char *const prefetches[] = { "auto", "no", "yes", NULL };
@@ -88,64 +84,38 @@ static void gather_step(struct loader *loader, struct batch *batch, size_t step)
 		dataset_gather(loader->env.train, index, batch);
 }
 
-static void *gather_ahead(void *arg)
+static int gather_ahead(void *arg, size_t number, struct error *err)
 {
 	struct loader *loader = arg;
 
-	pthread_mutex_lock(&loader->lock);
-	while (!loader->ended) {
-		if (loader->state != REQUESTED) {
-			pthread_cond_wait(&loader->changed, &loader->lock);
-			continue;
-		}
-		pthread_mutex_unlock(
-			&loader->lock); /* step and next are constant during a request */
-		gather_step(loader, &loader->batch[loader->next], loader->step);
-		pthread_mutex_lock(&loader->lock);
-		loader->state = READY;
-		pthread_cond_broadcast(&loader->changed);
-	}
-	pthread_mutex_unlock(&loader->lock);
-	return NULL;
-}
-
-static void loader_request(struct loader *loader, size_t step)
-{
-	loader->step = step;
-	loader->state = REQUESTED;
-	pthread_cond_broadcast(&loader->changed);
+	(void)number;
+	(void)err;
+	gather_step(loader, &loader->batch[loader->next], loader->step);
+	return 0;
 }
 
 const struct batch *loader_step(struct loader *loader, size_t step)
 {
-	const struct batch *batch = &loader->batch[0];
+	struct batch *batch = &loader->batch[loader->next];
 
-	if (!loader->ahead) {
-		gather_step(loader, &loader->batch[0], step);
-		return batch;
+	if (loader->job)
+		background_wait(loader->ahead, loader->job, IGNORE_ERROR);
+	if (!loader->job || loader->step != step)
+		gather_step(loader, batch, step);
+	if (loader->ahead) {
+		loader->next = 1 - loader->next;
+		loader->step = step + 1;
+		loader->job = background_add(loader->ahead);
 	}
-	pthread_mutex_lock(&loader->lock);
-	while (loader->state != READY || loader->step != step) {
-		if (loader->state == REQUESTED)
-			pthread_cond_wait(&loader->changed, &loader->lock);
-		else
-			loader_request(loader, step);
-	}
-	batch = &loader->batch[loader->next];
-	loader->next = 1 - loader->next;
-	loader_request(loader, step + 1);
-	pthread_mutex_unlock(&loader->lock);
 	return batch;
 }
 
 void loader_share(struct loader *loader, size_t first, size_t count)
 {
-	pthread_mutex_lock(&loader->lock);
-	while (loader->state == REQUESTED)
-		pthread_cond_wait(&loader->changed, &loader->lock);
-	loader->state = IDLE; /* the prefetched batch has the old share */
+	if (loader->job)
+		background_wait(loader->ahead, loader->job, IGNORE_ERROR);
+	loader->job = 0; /* the prefetched batch has the old share */
 	shard_share(loader->env.shard, first, count);
-	pthread_mutex_unlock(&loader->lock);
 }
 
 size_t loader_test_classes(const struct loader *loader)
@@ -166,14 +136,9 @@ static void limit_test_pages(struct loader *loader, size_t sample)
 
 const struct batch *loader_test(struct loader *loader, size_t first, size_t most)
 {
-	struct batch *batch = &loader->batch[0];
+	struct batch *batch = &loader->batch[loader->ahead ? 1 - loader->next : 0];
 	size_t limit = loader->most < TEST_SAMPLES ? loader->most : TEST_SAMPLES;
 
-	if (loader->ahead) {
-		pthread_mutex_lock(&loader->lock);
-		batch = &loader->batch[1 - loader->next];
-		pthread_mutex_unlock(&loader->lock);
-	}
 	batch->count = batch->total = most < limit ? most : limit;
 	batch->first = first;
 	batch->training = false;
@@ -218,11 +183,9 @@ int loader_new(struct loader **out, const struct loader_env *env, struct error *
 	loader->most = shard_most(env->shard);
 	loader->index = xcalloc(loader->most, sizeof(*loader->index));
 	loader->spare = xaligned(shape_count(&env->train->shape) * sizeof(float));
-	pthread_mutex_init(&loader->lock, NULL);
-	pthread_cond_init(&loader->changed, NULL);
 	/* Without a prefetch thread, loader_step gathers the batch itself. */
-	loader->ahead = is_worth_a_thread(loader) &&
-			pthread_create(&loader->thread, NULL, gather_ahead, loader) == 0;
+	if (is_worth_a_thread(loader))
+		loader->ahead = background_new(gather_ahead, loader, IGNORE_ERROR);
 	for (size_t i = 0; i < (loader->ahead ? 2 : 1); i++)
 		loader_allocate(loader, &loader->batch[i]);
 	return 0;
@@ -232,15 +195,7 @@ void loader_free(struct loader *loader)
 {
 	if (!loader)
 		return;
-	if (loader->ahead) {
-		pthread_mutex_lock(&loader->lock);
-		loader->ended = true;
-		pthread_cond_broadcast(&loader->changed);
-		pthread_mutex_unlock(&loader->lock);
-		pthread_join(loader->thread, NULL);
-	}
-	pthread_cond_destroy(&loader->changed);
-	pthread_mutex_destroy(&loader->lock);
+	background_free(loader->ahead);
 	for (size_t i = 0; i < ARRAY_SIZE(loader->batch); i++) {
 		free(loader->batch[i].x);
 		free(loader->batch[i].rows);

@@ -135,7 +135,7 @@ static int sync_start(struct sync *sync, const struct part *strategy,
 		sync->velocity = velocity_new(&own, !sync->pace);
 	sync_weigh_steps(sync, &own);
 	if (sync->strategy->gradients || sync->strategy->average) {
-		sync->background = background_new("communication thread", communicate, sync, err);
+		sync->background = background_new(communicate, sync, err);
 		if (!sync->background)
 			return -1;
 	}

@@ -459,8 +459,7 @@ int streaming_init(void *state, const struct streaming_params *params,
 	if (stream->warmup == 0)
 		sync_allow_offload(env, !sums_gradients(params) &&
 						(rule->keeps_error || rule->feedback == 1));
-	stream->background =
-		background_new("thread for background averages", average_fragment, stream, err);
+	stream->background = background_new(average_fragment, stream, err);
 	if (!stream->background)
 		return -1;
 	exchange_set_background(env->exchange, true);
