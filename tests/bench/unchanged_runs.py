@@ -19,11 +19,12 @@ from typing import Any
 
 import testbed
 import yaml
-from runs import DSTRAIN
+from runs import DSTRAIN, ROOT
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOPOLOGIES = HERE.parent / "lab" / "topologies"
 ENVIRONMENT = ["env", "-u", "PYTHONDONTWRITEBYTECODE", "OMP_NUM_THREADS=1"]
+KEPT_HEAP = f"MALLOC_MMAP_THRESHOLD_={32 << 20}", f"MALLOC_TRIM_THRESHOLD_={512 << 20}"
 LIMIT_S = 3600
 
 
@@ -32,6 +33,7 @@ class Run:
     results: list[dict[str, Any]]  # printed by rank 0; "time" is in seconds since the command
     seconds: float  # until the command has exited
     output: str = ""  # of the launcher
+    start: float = 0  # time of the command
 
 
 def execute(commands: list[list[str]], directory: pathlib.Path, log: str) -> Run:
@@ -60,7 +62,8 @@ def execute(commands: list[list[str]], directory: pathlib.Path, log: str) -> Run
     lines = (directory.parent / log).read_text("utf-8", "replace").splitlines()
     decode = json.JSONDecoder().raw_decode  # another rank's output may follow on the same line
     results = [decode(line.partition("result ")[2])[0] for line in lines if 'result {"' in line]
-    return Run([{**result, "time": result["time"] - start} for result in results], seconds, text)
+    results = [{**result, "time": result["time"] - start} for result in results]
+    return Run(results, seconds, text, start)
 
 
 @contextlib.contextmanager
@@ -71,6 +74,14 @@ def project(script: str) -> Iterator[pathlib.Path]:
         directory.mkdir()
         shutil.copy(HERE / "programs" / script, directory / "train.py")
         yield directory
+
+
+@contextlib.contextmanager
+def new_folder() -> Iterator[pathlib.Path]:
+    """Lab hosts have their own /tmp."""
+    (ROOT / "build/bench").mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=ROOT / "build/bench") as path:
+        yield pathlib.Path(path)
 
 
 def free_port() -> int:
@@ -96,10 +107,11 @@ def torchrun(
             return execute([command], directory, "output")
         commands, master = [], next(iter(lab.addresses.values()))
         nodes = list(lab.addresses)[: 1 if alone else None]
+        port = free_port()  # several runs may share a lab
         for rank, host in enumerate(nodes):
             copy = [*lab.on_host(host), "sh", "-c", "cat >train.py"]
             subprocess.run(copy, input=(HERE / "programs" / script).read_bytes(), check=True)
-            flags = [f"--nnodes={len(nodes)}", f"--node_rank={rank}"]
+            flags = [f"--nnodes={len(nodes)}", f"--node_rank={rank}", f"--master_port={port}"]
             flags += [f"--nproc_per_node={slots}", f"--master_addr={master}", "train.py", *words]
             command = shlex.join([*ENVIRONMENT, "GLOO_SOCKET_IFNAME=eth0", *launcher, *flags])
             commands.append([*lab.on_client, "ssh", "-F", lab.ssh_config, host, command])

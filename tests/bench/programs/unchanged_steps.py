@@ -1,14 +1,17 @@
 """An ordinary DistributedDataParallel script for tests/bench/unchanged. It does not import dstrain.
 
-It trains each model named in its arguments on random data. Rank 0 prints a line of JSON for each,
-with the time at which its first step ended and the mean duration of its steps after a warm-up.
+It connects to the socket in its argument. For each model that the benchmark names there, it takes a
+turn of steps on random data, and replies with a line of JSON.
 """
 
 from __future__ import annotations
 
+import itertools
 import json
+import socket
 import sys
 import time
+from collections.abc import Iterator
 
 import torch
 import torch.distributed as dist
@@ -20,40 +23,48 @@ Workload = tuple[nn.Module, type[torch.optim.Optimizer], tuple[int, ...], int]  
 
 
 def tiny() -> Workload:
-    return nn.Linear(784, 10), torch.optim.SGD, (128, 784), 400
+    return nn.Linear(784, 10), torch.optim.SGD, (128, 784), 60
 
 
 def transformer() -> Workload:
     layers = [nn.TransformerEncoderLayer(512, 8, 2048, 0, batch_first=True) for _ in range(3)]
-    return nn.Sequential(*layers), torch.optim.AdamW, (2, 64, 512), 6
+    return nn.Sequential(*layers), torch.optim.AdamW, (2, 64, 512), 1
 
 
 def wide() -> Workload:
-    return nn.Sequential(*(nn.Linear(1024, 1024) for _ in range(8))), torch.optim.SGD, (1, 1024), 12
+    return nn.Sequential(*(nn.Linear(1024, 1024) for _ in range(8))), torch.optim.SGD, (1, 1024), 3
 
 
-def train(name: str) -> None:
+def train(name: str) -> Iterator[dict[str, float]]:
+    """Yields the time at which the first step ended, and the mean duration of a turn's steps."""
     module, optimizer_class, shape, steps = MODELS[name]()
     model, inputs = DistributedDataParallel(module), torch.randn(shape)
     optimizer = optimizer_class(model.parameters(), lr=1e-4)
-    for step in range(WARMUP + steps):
-        if step == 1:
-            first = time.time()
-        if step == WARMUP:
-            start = time.perf_counter()
-        optimizer.zero_grad()
-        (model(inputs) - 1).square().mean().backward()
-        optimizer.step()
-    step_s = (time.perf_counter() - start) / steps
     count = sum(parameter.numel() for parameter in model.parameters())
-    if dist.get_rank() == 0:
-        print("result", json.dumps({"time": first, "parameters": count, "step_s": step_s}))
+
+    def take(steps: int) -> None:
+        for _ in range(steps):
+            optimizer.zero_grad()
+            (model(inputs) - 1).square().mean().backward()
+            optimizer.step()
+
+    take(1)
+    first = time.time()
+    take(WARMUP - 1)
+    while True:
+        take(1)  # TCP restarts slowly after a pause
+        start = time.perf_counter()
+        take(steps)
+        yield {"time": first, "parameters": count, "step_s": (time.perf_counter() - start) / steps}
 
 
 MODELS = {"tiny": tiny, "transformer": transformer, "wide": wide}
 torch.set_num_threads(1)
 dist.init_process_group("gloo")
 torch.manual_seed(dist.get_rank())
-for argument in sys.argv[1:]:
-    train(argument)
+with socket.socket(socket.AF_UNIX) as benchmark:
+    benchmark.connect(sys.argv[1].removeprefix("unix:"))
+    for line, turns in itertools.groupby(benchmark.makefile()):
+        for _, result in zip(turns, train(line.strip())):
+            benchmark.sendall(f"{json.dumps(result)}\n".encode())
 dist.destroy_process_group()
