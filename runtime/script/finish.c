@@ -14,8 +14,7 @@
 #include "lib/system/thread.h"
 #include "runtime/transport/transport.h"
 
-#define FINISH_TAG  (NET_TAG_SCRIPT | 255) /* no collective has this kind */
-#define BARRIER_TAG (FINISH_TAG | 1 << 8)
+#define BARRIER_TAG (NET_TAG_FINISH | 1 << 8)
 
 #define UNFINISHED (SIZE_MAX - 1)
 
@@ -101,7 +100,7 @@ static void *receive_reports(void *arg)
 		struct finish_report report;
 		struct net_request request;
 
-		net_post_recv(finish->net, peer, FINISH_TAG, bytes, sizeof(bytes), &request);
+		net_post_recv(finish->net, peer, NET_TAG_FINISH, bytes, sizeof(bytes), &request);
 		finish->status = wait_all(finish->net, &request, 1, &finish->problem);
 		if (finish->status < 0 || net_is_dropped(finish->net, peer))
 			continue;
@@ -153,7 +152,7 @@ int finish_send(struct finish *finish, struct finish_report report, struct error
 	wire_put_u8(&message, report.trained);
 	wire_put_u8(&message, report.weights);
 	for (int i = 1; i < world; i++)
-		net_post_send(finish->net, (own + i) % world, FINISH_TAG, message.data,
+		net_post_send(finish->net, (own + i) % world, NET_TAG_FINISH, message.data,
 			      message.length, &requests[i - 1]);
 	return wait_all(finish->net, requests, (size_t)world - 1, err);
 }

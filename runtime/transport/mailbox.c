@@ -50,6 +50,7 @@ struct mailbox {
 	pthread_mutex_t lock;
 	pthread_cond_t change;		/* a request is done, bytes unpinned, no leader, or abort */
 	pthread_cond_t pending;		/* an unsolicited message, no leader, rouse, or stop */
+	pthread_cond_t finish;		/* a request with NET_TAG_FINISH is done, or abort */
 	struct inbox *inboxes;		/* [world] */
 	struct send_queue *send_queues; /* [world * NET_STREAMS_MAX] */
 	struct leader leader;
@@ -98,7 +99,7 @@ static void mailbox_finish_request(struct mailbox *box, struct net_request *requ
 	}
 	request->problem = problem;
 	request->done = true;
-	pthread_cond_broadcast(&box->change);
+	pthread_cond_broadcast(request->tag == NET_TAG_FINISH ? &box->finish : &box->change);
 	if (request == box->leader.awaited)
 		box->engine.wake(box->engine.arg);
 }
@@ -427,6 +428,7 @@ struct mailbox *mailbox_new(const struct net_env *env, const int *streams, net_h
 	pthread_mutex_init(&box->lock, NULL);
 	clock_cond_init(&box->change);
 	clock_cond_init(&box->pending);
+	clock_cond_init(&box->finish);
 	return box;
 }
 
@@ -452,6 +454,7 @@ void mailbox_free(struct mailbox *box)
 	texts_free(box->errors, box->error_count);
 	free(box->send_queues);
 	free(box->inboxes);
+	pthread_cond_destroy(&box->finish);
 	pthread_cond_destroy(&box->pending);
 	pthread_cond_destroy(&box->change);
 	pthread_mutex_destroy(&box->lock);
@@ -554,6 +557,10 @@ static void wait_done(struct mailbox *box, const struct net_request *request, do
 	bool leads = false, late = false;
 
 	while (!request->done && !box->why && !late) {
+		if (request->tag == NET_TAG_FINISH) {
+			late = !thread_wait(&box->finish, &box->lock, deadline);
+			continue;
+		}
 		leads = leads || take_lead(box, request);
 		if (leads) {
 			pthread_mutex_unlock(&box->lock);
@@ -594,6 +601,7 @@ void mailbox_abort(struct mailbox *box, const char *why)
 	if (!box->why)
 		box->why = why;
 	pthread_cond_broadcast(&box->change);
+	pthread_cond_broadcast(&box->finish);
 	if (box->leader.taken)
 		box->engine.wake(box->engine.arg);
 	pthread_mutex_unlock(&box->lock);

@@ -15,6 +15,10 @@ struct stripes;
 #define NET_TAG_UNSOLICITED (UINT64_C(1) << 63)
 /* Marks the tags of a script's process group, which no other user of the net may set. */
 #define NET_TAG_SCRIPT (UINT64_C(1) << 54)
+/* A script's last report; no collective has this kind. It is awaited throughout the run, by a
+ * thread that must leave the I/O to others, or it would read all their messages and wake them for
+ * each. */
+#define NET_TAG_FINISH (NET_TAG_SCRIPT | 255)
 
 /*
  * A transport may have several connections to a peer, because some networks limit the rate per
