@@ -33,6 +33,8 @@
 #include "runtime/worker/rank_parts.h"
 
 #define LOOK_S 0.01 /* interval of looking for the answer, and for the end of the view */
+/* Time to measure fast links before the script starts, whose imports would make them look slow. */
+#define HEAD_START_S 0.1
 
 enum { MEASURED_BYTES = 1 << 20 }; /* the model is unknown; this is DDP's smallest bucket */
 
@@ -223,7 +225,7 @@ static int train(struct adopted *adopted, struct error *err)
 	return ddp_train(ddp, &adopted->parts.loop, err);
 }
 
-/* Runs while the script imports its libraries, which hides the time of the measurement. */
+/* On slow links, the script's imports hide the time of the measurement. */
 static int start_service(struct adopted *adopted, struct error *err)
 {
 	struct parts *initial = &adopted->initial;
@@ -321,12 +323,15 @@ static void end_connection(struct adopted *adopted)
 static int supervise(struct adopted *adopted, struct error *err)
 {
 	struct net *net = adopted->parts.all;
+	double start = clock_now();
 	pthread_t thread;
 	int status = pthread_create(&thread, NULL, follow, adopted);
 
 	if (status != 0)
 		return error_set(err, "cannot start a thread: %s" LIMIT_THREAD_ADVICE,
 				 strerror(status));
+	while (!adopted->launch.service && clock_now() < start + HEAD_START_S)
+		clock_sleep(LOOK_S);
 	status = launch_run(adopted->rank, &adopted->launch, err);
 	if (status < 0 && !adopted->launch.failed)
 		net_abort(net, err->text);
