@@ -1,4 +1,4 @@
-/* The engine of tcp: a peer that leaves while its other connections are still being set up. */
+/* The engine of tcp: a peer that leaves during the set-up, and the threads that do the I/O. */
 #include "tests/support/unit.h"
 
 #include <sys/socket.h>
@@ -53,10 +53,38 @@ static void a_peer_that_has_left_gets_no_further_connection(void **state)
 	engine_free(engine);
 }
 
+static void count_drive(void *arg, const struct net_request *awaited, double until)
+{
+	(void)awaited;
+	(void)until;
+	++*(int *)arg;
+}
+
+static void the_wait_for_a_last_report_does_no_io(void **state)
+{
+	const struct net_peer peers[2] = { { .host = "node0" }, { .host = "node1" } };
+	const struct net_env env = { .world = 2, .listener = -1, .peers = peers };
+	const uint64_t tags[] = { NET_TAG_FINISH, NET_TAG_SCRIPT };
+	struct mailbox *box = mailbox_new(&env, NULL, NULL, NULL);
+	int drives = 0;
+
+	(void)state;
+	mailbox_set_engine(box, &(struct mailbox_engine){ .drive = count_drive, .arg = &drives });
+	for (size_t i = 0; i < ARRAY_SIZE(tags); i++) {
+		struct net_request request = { .peer = 1, .tag = tags[i], .receive = true };
+
+		mailbox_post_recv(box, &request);
+		assert_int_equal(mailbox_wait(box, &request, clock_now(), IGNORE_ERROR), -1);
+		assert_int_equal(drives, i);
+	}
+	mailbox_free(box);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_peer_that_has_left_gets_no_further_connection),
+		cmocka_unit_test(the_wait_for_a_last_report_does_no_io),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
