@@ -34,6 +34,7 @@ static const unsigned char cipher[] = { 0x13, 0x01 }; /* TLS_AES_128_GCM_SHA256 
 
 enum {
 	WRITE_BYTES = 288 << 10,      /* for one system call: 256 KiB and their headers fit */
+	READ_BYTES = 64 << 10,	      /* likewise */
 	SPARES = 4,		      /* unused write buffers: one for each thread that encrypts */
 	RECORD_OVERHEAD = 22,	      /* header, content type and tag */
 	KERNEL_HELD = 4 * TLS_RECORD, /* encrypted by the kernel, but not yet in TCP's queue */
@@ -58,6 +59,8 @@ struct tls {
 	uint64_t kernel_wire_sent;
 	struct buf *out; /* records that the socket has not taken, from `out_at` on; NULL: none */
 	size_t out_at;
+	char *in; /* [READ_BYTES] from the socket */
+	size_t in_at, in_end;
 };
 
 static void free_buffer(struct buf *buffer)
@@ -109,15 +112,26 @@ static int wire_write(BIO *bio, const char *bytes, int length)
 	return length;
 }
 
+/* Reads ahead. OpenSSL's own buffer is slower: it moves the unread bytes for each record. */
 static int wire_read(BIO *bio, char *bytes, int length)
 {
 	struct tls *tls = BIO_get_data(bio);
-	ssize_t got = recv(tls->fd, bytes, (size_t)length, 0);
 
 	BIO_clear_retry_flags(bio);
-	if (got < 0 && BIO_sock_should_retry((int)got))
-		BIO_set_retry_read(bio);
-	return (int)got;
+	if (tls->in_at == tls->in_end) {
+		ssize_t got = recv(tls->fd, tls->in, READ_BYTES, 0);
+
+		if (got < 0 && BIO_sock_should_retry((int)got))
+			BIO_set_retry_read(bio);
+		if (got <= 0)
+			return (int)got;
+		tls->in_at = 0;
+		tls->in_end = (size_t)got;
+	}
+	length = (int)numbers_min((size_t)length, tls->in_end - tls->in_at);
+	memcpy(bytes, tls->in + tls->in_at, (size_t)length);
+	tls->in_at += (size_t)length;
+	return length;
 }
 
 /* Reads the option back: a sandbox such as gVisor accepts options that it does not know, including
@@ -215,9 +229,6 @@ static int tls_set_up(SSL_CTX *ctx)
 		return -1;
 	SSL_CTX_clear_options(ctx, SSL_OP_ENABLE_MIDDLEBOX_COMPAT | SSL_OP_ALLOW_NO_DHE_KEX);
 	SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF);
-	/* One call reads a record and the next header. A larger buffer would be slower, as OpenSSL
-	 * moves the unread bytes to its front for each record. */
-	SSL_CTX_set_read_ahead(ctx, 1);
 	SSL_CTX_set_psk_use_session_callback(ctx, use_session);
 	SSL_CTX_set_psk_find_session_callback(ctx, find_session);
 	return 0;
@@ -279,6 +290,7 @@ struct tls *tls_new(struct tls_setup *setup, int fd, bool dials, struct error *e
 	}
 	tls->setup = setup;
 	tls->fd = fd;
+	tls->in = xmalloc(READ_BYTES);
 	BIO_set_init(wire, 1);
 	BIO_set_data(wire, tls);
 	SSL_set_bio(tls->ssl, wire, wire);
@@ -300,6 +312,7 @@ void tls_close(struct tls *tls)
 		return;
 	SSL_free(tls->ssl);
 	free_buffer(tls->out);
+	free(tls->in);
 	free(tls);
 }
 
@@ -455,7 +468,7 @@ bool tls_was_refused(const struct tls *tls)
 
 bool tls_holds_input(const struct tls *tls)
 {
-	return SSL_has_pending(tls->ssl);
+	return tls->in_at < tls->in_end || SSL_has_pending(tls->ssl);
 }
 
 /* On a broken connection, kernel TLS still accepts records, and drops them. */
