@@ -136,9 +136,7 @@ static int classify_files(const struct group_coll *coll, struct buf *out, struct
 
 static void count_direct(struct group_service *service, const struct group_request *request)
 {
-	struct error ignored;
-
-	net_shared_use(service->net, request->bytes, request->bytes, &ignored);
+	net_shared_use(service->net, request->bytes, request->bytes, IGNORE_ERROR);
 	pthread_mutex_lock(&service->lock);
 	service->seconds += (double)request->total * 1e-9;
 	if (request->total == 0)

@@ -439,20 +439,14 @@ short conn_events(struct conn *conn, short revents)
 	return stream_events(&conn->stream, revents, conn->blocked);
 }
 
-/* Tells the peer that the end of the stream is the end of the connection. */
-static void conn_write_end(struct conn *conn)
-{
-	struct error ignored; /* the next read fails as well */
-
-	conn_add_header(conn, FRAME_END, 0);
-	conn->end_sent = true;
-	conn_write(conn, &ignored);
-}
-
+/* The last header tells the peer that the end of the stream is the end of the connection. */
 void conn_end(struct conn *conn)
 {
-	if (conn->resumable && !conn->end_sent)
-		conn_write_end(conn);
+	if (conn->resumable && !conn->end_sent) {
+		conn_add_header(conn, FRAME_END, 0);
+		conn->end_sent = true;
+		conn_write(conn, IGNORE_ERROR); /* the next read fails as well */
+	}
 	if (conn->ended || conn->blocked)
 		return;
 	conn->wire_end = stream_wire_sent(&conn->stream);

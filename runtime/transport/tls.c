@@ -351,7 +351,7 @@ static void forget_key(struct tls *tls)
 
 int tls_handshake(struct tls *tls, struct error *err)
 {
-	int result, flushed;
+	int result;
 
 	before_call(tls);
 	result = SSL_do_handshake(tls->ssl);
@@ -363,8 +363,7 @@ int tls_handshake(struct tls *tls, struct error *err)
 		SSL_clear_options(tls->ssl, SSL_OP_ENABLE_KTLS);
 		return 1; /* the other side has nothing left to send */
 	}
-	flushed = tls_flush(tls, err);
-	return flushed < 0 ? -1 : 0;
+	return tls_flush(tls, err) < 0 ? -1 : 0;
 }
 
 long tls_read(struct tls *tls, void *bytes, size_t length, struct error *err)
