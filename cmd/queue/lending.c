@@ -384,8 +384,6 @@ static int report(const struct reclaim *reclaim, size_t wanted, bool as_json)
 	struct json *pending = json_add_array(json, "pending");
 	enum exit_status status = reclaim->count < wanted ? EXIT_FAILED : EXIT_DONE;
 
-	if (reclaim->count < wanted)
-		log_error("too few hosts are on loan: %zu of %zu", reclaim->count, wanted);
 	for (size_t i = 0; i < reclaim->count; i++) {
 		const struct target *target = &reclaim->targets[i];
 
@@ -404,6 +402,9 @@ static int report(const struct reclaim *reclaim, size_t wanted, bool as_json)
 	}
 	if (as_json)
 		output_json(json);
+	if (reclaim->count < wanted)
+		log_error("reclaimed %zu of %zu hosts; no other host is on loan",
+			  reclaim->count - json_size(pending), wanted);
 	return (int)status;
 }
 

@@ -18,6 +18,7 @@
 
 enum { EXPLAINED = 100 }; /* waiting jobs of a pool that get a reason, which takes linear time */
 enum { ROUNDS = 32 };	  /* most attempts to find numbers of slots that fit the jobs' hosts */
+#define NOISE 0.05	  /* relative error of a measured step time */
 
 /* Jobs that share machines, directly or through others: one pool of slots. */
 struct pool {
@@ -29,6 +30,7 @@ struct pool {
 	struct schedule_job *jobs; /* [count] */
 	size_t *slots;		   /* [count] */
 	size_t count;
+	bool keeps_own; /* jobs that shrink release loans first */
 };
 
 static size_t machine_of(const struct queue_decision *decision, const struct queue_host *host)
@@ -174,9 +176,9 @@ static void admit(struct pool *pool, size_t i)
 
 /* Orders hosts for a job that can take `left` slots of them. As in Aryl, its minimum prefers our
  * own hosts, and further slots prefer loans, whose return then only shrinks it. */
-static double preference(bool is_minimum, bool loaned, bool in_use, size_t left)
+static double preference(bool wants_own, bool loaned, bool in_use, size_t left)
 {
-	return (is_minimum && !loaned ? 4e6 : 0) + (in_use ? 2e6 : 0) + (loaned ? 1e6 : 0) +
+	return (wants_own && !loaned ? 4e6 : 0) + (in_use ? 2e6 : 0) + (loaned ? 1e6 : 0) +
 	       (double)left;
 }
 
@@ -189,13 +191,14 @@ static bool fill(struct pool *pool, size_t i, size_t goal, bool keeps)
 
 	for (size_t got; (got = decision_slots(pool->decision, i)) < goal;) {
 		size_t best = 0, take = 0;
+		bool wants_own = got < job->least || (keeps && pool->keeps_own);
 		double highest = 0;
 
 		for (size_t k = 0; k < job->host_count; k++) {
 			const struct queue_host *host = &job->hosts[k];
 			size_t limit = keeps ? numbers_min(host->has, host->slots) : host->slots;
 			size_t left = numbers_min(limit - slots[k], room(pool, host));
-			double value = preference(got < job->least, is_loan(pool, host),
+			double value = preference(wants_own, is_loan(pool, host),
 						  slots[k] || (!keeps && host->has), left);
 
 			if (left && value > highest) {
@@ -276,7 +279,12 @@ static bool place(struct pool *pool)
 	for (size_t i = 0; i < pool->count; i++)
 		clear_slots(pool, pool->members[i]);
 	for (size_t i = 0; i < pool->count; i++)
-		fill(pool, pool->members[i], pool->slots[i], true);
+		if (!fill(pool, pool->members[i], pool->slots[i], true) && pool->keeps_own &&
+		    (!pool->jobs[i].roams ||
+		     decision_slots(pool->decision, pool->members[i]) < pool->jobs[i].least)) {
+			pool->keeps_own = false; /* this job needs our own hosts more */
+			return place(pool);
+		}
 	for (int roams = 0; roams < 2; roams++)
 		for (size_t i = 0; i < pool->count; i++)
 			if (pool->slots[i] && pool->jobs[i].roams == roams)
@@ -311,7 +319,7 @@ static void explain(struct pool *pool, const struct schedule_env *env, size_t i)
 }
 
 /* True if the same jobs would run as now, only on other numbers of slots, which would save less
- * than the pauses for that cost. */
+ * than the pauses for that cost. Fewer slots count as faster only beyond the noise. */
 static bool is_idle_change(const struct pool *pool, const struct schedule_env *env)
 {
 	double saved_s = 0;
@@ -319,14 +327,17 @@ static bool is_idle_change(const struct pool *pool, const struct schedule_env *e
 
 	for (size_t i = 0; i < pool->count; i++) {
 		const struct schedule_job *job = &pool->jobs[i];
+		double ratio;
 
 		if ((pool->slots[i] > 0) != (job->now > 0) || job->now > job->most)
 			return false;
 		used += job->now;
 		if (pool->slots[i] == job->now)
 			continue;
+		ratio = job->step_s[pool->slots[i]] / job->step_s[job->now];
 		saved_s -= 2 * (env->pause_s + job->restart_s);
-		saved_s += stretch_saves(job, job->now, pool->slots[i]);
+		if (pool->slots[i] > job->now || ratio > 1 || ratio < 1 - NOISE)
+			saved_s += stretch_saves(job, job->now, pool->slots[i]);
 	}
 	return saved_s < 0 && used <= env->slots + env->lent;
 }
@@ -347,6 +358,7 @@ static void decide_pool(struct pool *pool)
 		if (is_idle_change(pool, env))
 			for (size_t i = 0; i < pool->count; i++)
 				pool->slots[i] = pool->jobs[i].now;
+		pool->keeps_own = true;
 	} while (!place(pool) && ++rounds < ROUNDS);
 	for (size_t i = 0; i < pool->count; i++) {
 		struct decision_job *out = &pool->decision->jobs[pool->members[i]];

@@ -75,8 +75,8 @@ char *schedule_reason(const size_t *slots, const struct schedule_env *env, size_
 	else if (grows && saves_s <= 0)
 		buf_addf(&out, "using idle slots, without a gain");
 	else if (grows)
-		buf_addf(&out, "%zu more than its minimum slot count, which saves %s",
-			 slots[job] - self->least, units_show_seconds(saves_s).text);
+		buf_addf(&out, "ends %s sooner on %zu slots than on %zu",
+			 units_show_seconds(saves_s).text, slots[job], self->least);
 	else if (order_is_aged(order_policy(env), self))
 		buf_addf(&out, "scheduled after waiting %s",
 			 units_show_seconds(self->waited_s).text);

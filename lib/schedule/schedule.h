@@ -15,7 +15,7 @@
  */
 size_t schedule(size_t *slots, const struct schedule_env *env);
 
-/* Explains slots[job], as written by schedule(): "2 above its minimum, which saves 41m". Caller
+/* Explains slots[job], as written by schedule(): "ends 41m sooner on 3 slots than on 1". Caller
  * frees. */
 char *schedule_reason(const size_t *slots, const struct schedule_env *env, size_t job);
 

@@ -65,6 +65,7 @@ trains_on() { # RUN HOST
 	assert_equal "$(queue reclaim "$first")" "$first"
 	shows 'lent +0 of 1 +0.00 +affects no job'
 	run -1 queue reclaim 3
+	assert_line 'dstrain: error: reclaimed 2 of 3 hosts; no other host is on loan'
 	assert_line h2
 	assert_line h3
 	queue lend h3

@@ -208,6 +208,32 @@ static void a_minimum_prefers_own_hosts_and_growth_prefers_loans(void **state)
 		       EXAMPLES({ JOB("0000", 4, 8, "2200") }, { JOB("0000", 1, 1, "0000") }));
 }
 
+static void a_shrinking_job_releases_loans_unless_another_needs_own_hosts(void **state)
+{
+	(void)state;
+	assert_decides("aryl", EXAMPLES({ JOB("1110", 1, 2, "1100") }));
+	assert_decides("least", EXAMPLES({ JOB("2222", 1, 5, "2210") }));
+	assert_decides("aryl",
+		       EXAMPLES({ JOB("2220", 1, 4, "2200") }, { JOB("0002", 2, 4, "0022") }));
+	assert_decides("aryl",
+		       EXAMPLES({ JOB("212-", 1, 4, "202-") }, { JOB("01--", 1, 2, "02--") }));
+}
+
+static void timing_noise_does_not_shrink_a_long_job(void **state)
+{
+	static const char *const policies[] = { "aryl", "least" };
+
+	(void)state;
+	for (size_t i = 0; i < ARRAY_SIZE(policies); i++) {
+		assert_decides(policies[i], EXAMPLES({ JOB("2---", 1, 2, "2---"),
+						       .step_s = { 0.96, 1 }, .duration_s = 1e5 }));
+		assert_decides(policies[i], EXAMPLES({ JOB("2---", 1, 2, "1---"),
+						       .step_s = { 0.85, 1 }, .duration_s = 1e5 }));
+		assert_decides(policies[i], EXAMPLES({ JOB("1---", 1, 2, "2---"),
+						       .step_s = { 1, 0.98 }, .duration_s = 1e5 }));
+	}
+}
+
 static void freed_slots_wait_for_the_job_that_preempted(void **state)
 {
 	(void)state;
@@ -320,6 +346,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(no_slot_is_given_twice),
 		cmocka_unit_test(a_minimum_prefers_own_hosts_and_growth_prefers_loans),
+		cmocka_unit_test(a_shrinking_job_releases_loans_unless_another_needs_own_hosts),
+		cmocka_unit_test(timing_noise_does_not_shrink_a_long_job),
 		cmocka_unit_test(freed_slots_wait_for_the_job_that_preempted),
 		cmocka_unit_test(others_make_way_for_a_job_that_refuses_loans),
 		cmocka_unit_test(fifo_blocks_where_aryl_backfills),

@@ -71,7 +71,7 @@ static void free_slots_go_where_they_save_most(void **state)
 
 	(void)state;
 	assert_slots(&env, (const size_t[]){ 1, 4, 1 });
-	assert_reason(&env, 1, "3 more than its minimum slot count, which saves 1h30m");
+	assert_reason(&env, 1, "ends 1h30m sooner on 4 slots than on 1");
 	env.slots = 7;
 	assert_slots(&env, (const size_t[]){ 2, 4, 1 });
 	env.pause_s = 1e4;
