@@ -43,13 +43,15 @@ char *train_diagram(const struct train *train, const struct choice *choice)
 	struct network_env env = train_network(train);
 	SCOPED(rank_plan_release) struct rank_plan hosts = { 0 };
 	SCOPED(pattern_release) struct pattern pattern = { 0 };
-	double age_s;
+	double age_s = -1;
 
 	network_outline(&hosts, &env);
 	if (hosts.world == 0 || !job_kind(env.job)->synchronises)
 		return NULL;
 	if (network_take_rates(&hosts.links, &train->plan.rank_plan.links, IGNORE_ERROR) < 0)
 		network_find_rates(&hosts.links, &env, LINKS_CACHE_FRESH_S, &age_s, IGNORE_ERROR);
+	if (age_s >= 0 && !train->plan.known.hosts) /* otherwise, the upload has logged it */
+		network_log_reuse(age_s);
 	pattern = find_pattern(train, choice, &hosts);
 	return diagram_text(&(struct diagram){ .links = &hosts.links,
 					       .pattern = pattern.title ? &pattern : NULL,

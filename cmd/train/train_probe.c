@@ -245,16 +245,15 @@ static int probe_for_plan(struct train *train)
 static int probe_for_upload(struct train *train)
 {
 	struct links *known = &train->plan.known;
-	bool is_large = needs_route(train, LARGE_BYTES);
 	double age_s = -1;
 
 	train->files.links = known;
 	links_release(known);
 	if (links_are(train, "auto"))
 		age_s = links_cache_load(known, &train->hosts, LINKS_CACHE_LIFETIME_S, LINKS_BRIEF);
-	if (age_s >= 0 && is_large)
+	if (age_s >= 0)
 		network_log_reuse(age_s);
-	if (age_s >= 0 || !is_large ||
+	if (age_s >= 0 || !needs_route(train, LARGE_BYTES) ||
 	    provision_count_lacking(&train->hosts, &train->files, train->flags->fanout) < 2)
 		return EXIT_DONE;
 	return measure(train, MEASURE_UPLOAD);

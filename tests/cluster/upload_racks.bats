@@ -69,6 +69,8 @@ crosses_once() { # PROBES [FLAGS]
 	assert_line --regexp "$reuses"
 	run -0 user plan recipe.yaml
 	assert_line --regexp "$reuses"
+	run -0 user run recipe.yaml --dry-run
+	assert_line --regexp "$reuses"
 	run -0 user run recipe.yaml --set sync=ds_sync --dry-run
 	assert_line --regexp "$reuses"
 	refute_output --partial 'measured first'

@@ -151,7 +151,13 @@ static void a_brief_measurement_does_not_replace_a_probe(void **state)
 	links_cache_store(&links, &hosts, LINKS_BRIEF);
 	links_release(&links);
 	assert_true(load(three, 3) == 1);
-	assert_int_equal(age_entries(0), 2);
+	assert_true(links_cache_load(&links, &hosts, LINKS_CACHE_FRESH_S, LINKS_BRIEF) >= 60);
+	assert_true(links_rate(&links, 0, 1) == 1);
+	assert_int_equal(age_entries(3600), 2);
+	links_cache_store(&links, &hosts, LINKS_BRIEF);
+	links_release(&links);
+	assert_true(links_cache_load(&links, &hosts, LINKS_CACHE_LIFETIME_S, LINKS_BRIEF) < 3600);
+	links_release(&links);
 }
 
 static void a_measurement_is_fresh_for_minutes(void **state)
