@@ -257,7 +257,8 @@ static void plan_print_text(const struct query *query)
 
 	if (query->measured)
 		source = " (measured on this machine)";
-	query_print(query, "%d rank%s on %zu host%s, %s of parameters, %s of compute per step%s",
+	query_print(query,
+		    "%d rank%s on %zu host%s, %s of parameters, %s of compute per rank and step%s",
 		    query->network.world, query->network.world == 1 ? "" : "s",
 		    query->network.links.hosts, query->network.links.hosts == 1 ? "" : "s",
 		    units_show_bytes(query->workload.plan.bytes).text,
@@ -410,6 +411,8 @@ static void suggest_run(const struct query *query)
 	const char *hosts = recipe_value(&query->load.given, "hosts", "local");
 	bool local = strcmp(hosts, "local") == 0 || strncmp(hosts, "local:", strlen("local:")) == 0;
 
+	if (needs_other_plan(query) && query->survey.list.plans[0].kind == PLAN_DS_SYNC)
+		printf("\nfor an exact plan: --set sync.allreduce=NAME --set sync.order=planned");
 	printf("\nnext: dstrain run %s", shell_path(flags->common.operands[0]).text);
 	if (flags->job.hosts || (local && !query->load.job.params.emulate))
 		printf(" --hosts %s",

@@ -313,7 +313,7 @@ static void draw_row(struct drawing *d, const struct pattern_row *row)
 {
 	const struct partition *groups = &row->groups;
 	const int *ranks = groups->ranks;
-	SCOPED_BUF struct buf text = { 0 };
+	SCOPED_BUF struct buf text = { 0 }, mark = { 0 };
 
 	PARTITION_GROUPS (groups, g, ranks) {
 		buf_addf(&text, "%s", g ? " | " : "");
@@ -323,10 +323,10 @@ static void draw_row(struct drawing *d, const struct pattern_row *row)
 		}
 		add_names(d, ranks, groups->sizes[g], true, &text);
 	}
-	if (row->when && d->between_racks)
-		buf_addf(&text, " (%s)", crossing(d, groups));
+	if (row->when && groups->groups && d->between_racks)
+		buf_addf(&mark, " (%s)", crossing(d, groups));
 	table_add(&d->table, "  %s", row->when ? row->when : rank_name(d, row->rank).text);
-	table_add(&d->table, "%s", row->text ? row->text : buf_text(&text));
+	table_add(&d->table, "%s%s", row->text ? row->text : buf_text(&text), buf_text(&mark));
 }
 
 static void draw_pattern(struct drawing *d, const char *label, const struct pattern *pattern)

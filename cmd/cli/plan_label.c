@@ -20,6 +20,7 @@ static const struct {
 	{ "rack-major", "rack order" },
 	{ "own order", "searched order" },
 	{ "compressed across", "compressed across groups" },
+	{ "measured quality", "extra steps re-estimated" },
 };
 
 struct legend_row {
@@ -48,9 +49,9 @@ static const struct legend_row columns[] = {
 
 static const struct legend_row terms[] = {
 	{ "ring,", "ring, tree, ...", "allreduce algorithms: all ranks average in every step" },
+	{ "direct,", "direct", "allreduce in which each rank sums one slice for all others" },
 	{ "hierarchical", "hierarchical", "allreduce within each rack or group, then across them" },
-	{ "ds_sync", "ds_sync 2x4",
-	  "ranks form a grid, here of 2 by 4, and average along one of its axes in each step" },
+	{ "x", "ds_sync AxB", "ranks form an A by B grid, and average along one axis per step" },
 	{ " islands", "islands", "groups that stay together and sum their gradients exactly" },
 	{ " local,", "(N local, 1 ...)",
 	  "N steps in groups with fast links, then 1 step with all ranks (global) or in groups "
@@ -107,7 +108,7 @@ void plan_label_legend(const struct plan_list *list)
 	plan_label_section("Plans", terms, list);
 }
 
-void plan_label_brief_legend(const struct plan *chosen)
+void plan_label_brief_legend(const struct plan *chosen, const char *other)
 {
 	SCOPED_FREE char *label = plan_label(chosen->name);
 
@@ -115,7 +116,7 @@ void plan_label_brief_legend(const struct plan *chosen)
 	output_definition(2, TERM_WIDTH, "step factor",
 			  "expected steps to reach a given loss, relative to bsp");
 	for (const struct legend_row *row = terms; row->term; row++)
-		if (strstr(label, row->needle))
+		if (strstr(label, row->needle) || strstr(other, row->needle))
 			output_definition(2, TERM_WIDTH, row->term, row->text);
 	printf("\nAdd --all for every plan and column.\n");
 }

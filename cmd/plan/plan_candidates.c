@@ -174,7 +174,7 @@ static void print_choice(const struct query *query)
 	if (query->all)
 		plan_label_legend(&query->survey.list);
 	else
-		plan_label_brief_legend(chosen);
+		plan_label_brief_legend(chosen, label ? label : "");
 }
 
 static void add_json(struct json *to, const struct query *query)

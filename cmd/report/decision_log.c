@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "cmd/cli/output.h"
+#include "cmd/cli/plan_label.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -128,13 +129,15 @@ void decision_log_print(const struct decision_log *log)
 	for (size_t i = first; i < count; i++) {
 		const struct json *decision = json_at(log->list, i);
 		double factor = json_get_real(decision, "step_factor", 1);
+		SCOPED_FREE char *why = plan_label(json_get_text_or(decision, "why", ""));
+		bool drops = json_size(json_get(decision, "keeps")) > 0;
 
 		table_add(&table, "%llu", json_get_count(decision, "step", 0));
 		table_add(&table, "%s", json_get_text_or(decision, "summary", ""));
 		add_time(&table, json_get_real(decision, "step_s", NAN));
 		add_time(&table, measured_s(&log->steps[i]));
 		table_add(&table, factor < CHOICE_FREE ? "none" : "%.0f %%", 100 * (factor - 1));
-		table_add(&table, "%s", json_get_text_or(decision, "why", ""));
+		table_add(&table, "%s%s", drops ? "before dropping hosts: " : "", why);
 	}
 	printf("\n");
 	output_table(&table);

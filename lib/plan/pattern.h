@@ -4,7 +4,7 @@
 
 #include "lib/plan/groups.h"
 
-/* Has either `text` or `groups`. */
+/* If there is a `text`, it is shown instead of the names in `groups`. */
 struct pattern_row {
 	char *when; /* "every 8 steps"; NULL: the only group has the neighbours of `rank` */
 	int rank;

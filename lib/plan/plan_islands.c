@@ -5,6 +5,7 @@
  */
 #include "lib/base/memory.h"
 #include "lib/plan/choice_quality.h"
+#include "lib/plan/cost_stage.h"
 #include "lib/plan/plan_draft.h"
 
 enum { MOST_ISLANDS = 8 }; /* of a network without racks */
@@ -19,11 +20,18 @@ static struct islands_cost price(const struct plan_draft *draft, const struct pa
 {
 	struct partition leaders = partition_leaders(islands, draft->env->world);
 	struct islands_cost cost = { .within = cost_auto(&draft->cost, islands) };
+	const struct coll_cost *inside = &coll_cost_default; /* islands do not measure their own */
+	int size = cost_largest_group(islands);
+	size_t bytes = (size_t)draft->cost.bytes;
+	int fanout = coll_cost_fanout(inside, size, bytes, coll_cost_segment(inside));
+	double share = coll_cost_best(inside, size, bytes) == COLL_FLAT ? 1 : 2.0 / size;
 
+	cost.within.bytes_sent = (size - 1) * share * draft->cost.bytes;
 	cost.across = compressed ? cost_opaque(&draft->cost, &leaders, COST_CHOSEN)
 				 : cost_auto(&draft->cost, &leaders);
 	/* The broadcast includes the compression error. */
 	cost.across.seconds += (1 + compressed) * cost.within.seconds;
+	cost.across.bytes_sent += size > 1 ? (1 + compressed) * fanout * draft->cost.bytes : 0;
 	partition_release(&leaders);
 	return cost;
 }

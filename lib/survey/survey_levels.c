@@ -291,7 +291,7 @@ static bool add_rounds(struct survey *survey)
 					(struct survey_flow){ members[a][round % sizes[a]],
 							      members[b][(round + 1) % sizes[b]] };
 		}
-		added += survey_add(survey, SURVEY_FLOWS, flows, made, "rates between clusters");
+		added += survey_add(survey, SURVEY_FLOWS, flows, made, "rates between racks");
 	}
 	return added > 0;
 }

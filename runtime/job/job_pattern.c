@@ -12,8 +12,10 @@
 static void add_plan(struct pattern *pattern, const struct plan *plan)
 {
 	pattern_add_schedule(pattern, &plan->schedule);
-	if (plan->kind == PLAN_HIERARCHICAL)
-		pattern_add_text(pattern, 1, "then the groups exchange their sums with each other");
+	if (plan->kind != PLAN_HIERARCHICAL)
+		return;
+	pattern_add_group(pattern, 1, NULL, plan->schedule.world);
+	pattern->rows[pattern->count - 1].text = xstrdup("then between these groups");
 }
 
 struct pattern job_pattern(const struct job *job, const struct plan *plan,

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cmd/cli/plan_label.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -102,10 +103,13 @@ void decisions_log(const struct decisions *decisions)
 {
 	const struct decision *decision = decisions_last(decisions);
 	SCOPED_BUF struct buf text = { 0 };
+	struct choice shown = decision->choice;
+	SCOPED_FREE char *why = plan_label(shown.why);
 	size_t drops = 0;
 
+	shown.why = why;
 	buf_addf(&text, "auto: step %llu: ", (unsigned long long)decision->choice.step);
-	choice_brief(&decision->choice, LINE - text.length, &text);
+	choice_brief(&shown, LINE - text.length, &text);
 	if (decisions->count > 1 && repeats(decisions))
 		log_debug("%s", buf_text(&text));
 	else

@@ -88,3 +88,43 @@ shows() { # REGEXP FLAGS...
 	./dstrain run r.yaml --run-dir bsp
 	jq -es '.[0].model.loss - .[1].model.loss | fabs < 1e-4' auto/result.json bsp/result.json
 }
+
+prepare_islands() {
+	prepare
+	cat >r.yaml <<-'END'
+		data: {format: synthetic, samples: 12000, features: 7, classes: 3}
+		model: {preset: mlp, hidden: [64]}
+		train: {steps: 200, batch: 60, optimizer: adamw}
+	END
+	printf '%s\n' 'nic: 200mbit' 'uplink: 8mbit' 'racks: {a: [ant, bee, cow], b: [dog, elk, fox]}' >racks.yaml
+}
+
+@test "plan explains the recipe's algorithm, and how to select an exact plan" {
+	prepare_islands
+	set -- ./dstrain plan r.yaml --links racks.yaml --compute 0.05ms
+	run -0 "$@" --set sync.allreduce=direct
+	assert_line --regexp '^  direct +allreduce '
+	assert_line --regexp '^  islands '
+	refute_output --partial grid
+	local flags=(--set sync.allreduce=hierarchical --set sync.order=planned)
+	assert_line "for an exact plan: ${flags[*]/hierarchical/NAME}"
+	run -0 "$@" "${flags[@]}"
+	assert_line --partial 'the recipe runs: hierarchical, 2 racks'
+}
+
+# Each rank sends its gradient to two others. Once per period, a leader sends three more copies.
+@test "the predicted traffic of islands is that of their leaders" {
+	prepare_islands
+	./dstrain run r.yaml "${network[@]}" --sync ds_sync --run-dir run
+	jq -e '.islands and .bytes_sent == 4 * .parameters * (2 + 3 / .exact_after)' run/plan.json
+	jq -es '.[0].payload_sent / 200 / (2 * .[1].bytes_sent + 4 * 8 * .[1].parameters) - 1 | fabs < 0.05' \
+		run/result.json run/plan.json
+}
+
+@test "status explains why --auto dropped hosts" {
+	prepare
+	./dstrain run r.yaml --auto --run-dir run
+	echo '{"decisions": [{"keeps": [true], "why": "measured quality; bottleneck: a.up"}]}' >run/plan.json
+	run -0 ./dstrain status run
+	assert_line --partial 'before dropping hosts: extra steps re-estimated; bottleneck: a.up'
+}

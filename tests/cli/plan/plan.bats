@@ -40,7 +40,7 @@ refused() { # TEXT FLAGS...
 @test "the table shows the chosen plan first, its groups by name, and each plan's bottleneck" {
 	run plan --links racks.yaml --bytes 1MiB --compute 2ms
 	assert_success
-	assert_line --index 0 "4 ranks on 4 hosts, 1.0 MiB of parameters, 2 ms of compute per step"
+	assert_line --index 0 "4 ranks on 4 hosts, 1.0 MiB of parameters, 2 ms of compute per rank and step"
 	assert_line --index 8 --regexp "^plan +step ms +comm ms +sent/step +sync steps +drift +step factor +bottleneck$"
 	assert_line --index 9 --regexp "^ds_sync 2x2 \(7 local, 1 global\), rack order .* crossed by 1 flow$"
 	assert_line --regexp "^ring, given order .* 1 +0\.0 +1\.00  a.up, 191 Mbit/s, crossed by 1 flow$"
@@ -126,7 +126,7 @@ refused() { # TEXT FLAGS...
 	run -0 json '[it["bytes"], 0 < it["compute_s"] < 1]' < <(plan recipe.yaml --links racks.yaml --json)
 	assert_output "400.0 True"
 	run -0 plan recipe.yaml --links racks.yaml
-	assert_line --index 0 --regexp "^4 ranks .* [0-9.e-]+ m?s of compute per step \(measured on this machine\)$"
+	assert_line --index 0 --regexp "^4 ranks .* [0-9.e-]+ m?s of compute per rank and step \(measured on this machine\)$"
 	run -0 json 'round(it["chosen"]["bytes_sent"], 6)' < <(plan recipe.yaml --links racks.yaml --json --compute 1us)
 	assert_output 400.0
 	run -0 json 'round(it["chosen"]["bytes_sent"], 6)' < <(plan recipe.yaml --links racks.yaml --json --compute 1us --set sync.momentum=yes)
@@ -186,6 +186,7 @@ compressing() { # LINKS [FLAGS]
 	assert_success
 	assert_line --regexp "^chosen: hierarchical, 2 racks, compressed across groups, "
 	assert_line "  every step  h1 h2 h3 h4 | h5 h6 h7 h8 (avoids the bottleneck)"
+	assert_line "  every step  then between these groups (crosses the bottleneck)"
 }
 
 @test "hosts are chosen with their slots" {
@@ -286,7 +287,7 @@ compressing() { # LINKS [FLAGS]
 	printf '{hosts: 3, nic: 10mbit}\n' >line.yaml
 	for file in flow.yaml line.yaml; do
 		run -0 plan --links $file --bytes 1MiB --compute 2s
-		assert_line --index 0 "3 ranks on 3 hosts, 1.0 MiB of parameters, 2 s of compute per step"
+		assert_line --index 0 "3 ranks on 3 hosts, 1.0 MiB of parameters, 2 s of compute per rank and step"
 	done
 }
 
