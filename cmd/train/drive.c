@@ -392,6 +392,7 @@ int train_launch(struct train *train)
 		case DRIVER_END: break;
 		}
 	} while (action != DRIVER_END);
+	control_restart(train->server, "");
 	if (outputs_stay(train->outputs)) { /* the copy may take long */
 		if (drive.driver.end == SUPERVISE_FAILED || drive.driver.end == SUPERVISE_LOST)
 			log_info("collecting the outputs after a failure: %s",

@@ -354,7 +354,7 @@ static int transfer(struct handover *handover, struct error *err)
 
 	control_resize(train->server, NULL, NULL);
 	if (train->outputs) {
-		outputs_end(train->outputs, OUTPUT_STOPPED, NULL);
+		outputs_end(train->outputs, OUTPUT_STOPPED, "", NULL);
 		outputs_finish(train->outputs, handover->sessions, NULL);
 		backup_list_held(outputs_backup(train->outputs), &mirror.omitted);
 	}

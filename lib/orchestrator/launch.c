@@ -479,7 +479,8 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 		end = supervise(supervision, err);
 	}
 	if (launch->outputs)
-		outputs_end(launch->outputs, moment_of(supervision, end, err), supervision->server);
+		outputs_end(launch->outputs, moment_of(supervision, end, err),
+			    end == SUPERVISE_LOST ? err->text : "", supervision->server);
 	leave_hosts(start, supervision->channels || only_collects);
 	return end;
 }

@@ -515,7 +515,11 @@ enum supervise_end supervise(struct supervise *s, struct error *err)
 	w.rank_states = xcalloc(s->world, sizeof(*w.rank_states));
 	w.polls = xcalloc(s->count * CHANNEL_POLLS + 1 + CONTROL_SERVER_POLLS, sizeof(*w.polls));
 	control_handlers(s->server, &handlers);
+	if (s->programs)
+		control_restart(s->server, "");
 	end = watch(&w, err);
+	if (end == SUPERVISE_LOST && s->elastic && s->programs)
+		control_restart(s->server, err->text);
 	if (keeps_state(&w, end)) {
 		break_view(&w);
 		watch_settle(&w);

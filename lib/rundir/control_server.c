@@ -48,7 +48,8 @@ struct control_server {
 	control_resizer *resize; /* NULL: refused */
 	void *resize_arg;
 	const struct json *invitation;
-	double opened; /* since 1970 */
+	struct error note; /* of a restart; may be empty */
+	double opened;	   /* since 1970 */
 	double progress_sent;
 	struct buf picture; /* the last progress line, as JSON */
 	pthread_mutex_t lock;
@@ -122,6 +123,8 @@ static void answer_status(struct control_server *server, struct client *client)
 	json_add_count(json, "pid", (uint64_t)getpid());
 	json_add_real(json, "started", server->opened);
 	server->handlers.status(server->handlers.arg, json);
+	if (server->note.text[0] && !stop_signal() && !json_get(json, "unsaved"))
+		json_add_text(json, "advice", server->note.text);
 	add_line(&client->out, json);
 }
 
@@ -284,6 +287,12 @@ void control_handlers(struct control_server *server, const struct control_handle
 void control_invitation(struct control_server *server, const struct json *reply)
 {
 	server->invitation = reply;
+}
+
+void control_restart(struct control_server *server, const char *cause)
+{
+	if (server)
+		error_set(&server->note, "%s%s", cause, cause[0] ? "; preparing to restart" : "");
 }
 
 void control_resize(struct control_server *server, control_resizer *resize, void *arg)

@@ -38,6 +38,8 @@ typedef int control_resizer(void *arg, const struct json *question, struct error
 void control_resize(struct control_server *server, control_resizer *resize, void *arg);
 /* Sets the reply to {"ask": "invitation"}, and borrows it; see cmd/unattended/keepers.h. */
 void control_invitation(struct control_server *server, const struct json *reply);
+/* Notes the cause of a restart in the status, in all phases, until it is called with "". */
+void control_restart(struct control_server *server, const char *cause);
 /* Fills CONTROL_SERVER_POLLS entries (fd -1 for those not in use). */
 void control_server_polls(struct control_server *server, struct pollfd *polls);
 void control_server_move(struct control_server *server,

@@ -75,8 +75,8 @@ static void flush_stream(struct echo *echo, struct echo_stream *stream, bool las
 		add_line(stream, text + at, end - at, echo->stopping && !is_stdout, &lines);
 	}
 	buf_consume(pending, length);
-	if (pending->length) /* a progress bar needs only its last state */
-		buf_consume(pending, length_through(pending->data, pending->length - 1, "\r"));
+	if (pending->length > 1) /* a progress bar needs only its last state and the \r before it */
+		buf_consume(pending, length_through(pending->data + 1, pending->length - 2, "\r"));
 	if (!lines.length)
 		return;
 	control_server_output(server, is_stdout ? "stdout" : "stderr", buf_text(&lines));

@@ -128,7 +128,8 @@ static void show_line(struct programs *programs, struct control_server *server)
 int programs_show(struct programs *programs, const char *output, struct control_server *server,
 		  struct error *err)
 {
-	SCOPED_FREE char *line = output ? plain_line(output, strlen(output)) : NULL;
+	bool is_cut = output && programs->progress && !programs->live && !strchr(output, '\r');
+	SCOPED_FREE char *line = output ? plain_line(output, is_cut ? 0 : strlen(output)) : NULL;
 
 	if (line && setting_is_text(line)) {
 		free(programs->output);

@@ -229,6 +229,32 @@ copies() {
 	grep -q 'restarting the program with 1 rank (restart 1)' said
 }
 
+status_has() {
+	user status run | grep -q "$1"
+}
+
+@test "a restart after a lost host shows its cause until it is over, and the checkpoint's age" {
+	cat >work.sh <<-'END'
+		[ ! -e out/last.pt ] || echo restored
+		[ $RANK = 1 ] || { mkdir -p out; echo 42 >new; touch -d '3 hours ago' new; mv new out/last.pt; }
+		exec sleep 600
+	END
+	begin_command --ranks 2..2 --set outputs_every=0.2s -- sh work.sh
+	until_true test -e run/outputs/out/last.pt
+	lab link h1 down
+	until_true status_has "^note .*h1.*; preparing to restart"
+	until_true grep -q 'cannot copy the latest outputs' said
+	lab link h1 up
+	until_true grep -q restored run/logs/rank-0.log
+	run -0 user status run
+	user stop run --now || true
+	wait "$pid" || true
+	refute_output --partial 'preparing to restart'
+	run sed '/newest saved file/q' said
+	assert_line --regexp "the newest saved file is 'out/last.pt', written 3h.* ago"
+	refute_line --partial 'dstrain: saving the outputs'
+}
+
 @test "a model saved outside the directory comes home with its settings, and nothing else does" {
 	lab exec h2 sh -c 'mkdir /tmp/models; touch -d yesterday /tmp/models/old.pt'
 	cat >work.py <<-'END'

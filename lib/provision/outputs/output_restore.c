@@ -10,6 +10,7 @@
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/outputs/output_pass.h"
 #include "lib/provision/outputs/output_save.h"
+#include "lib/system/clock.h"
 #include "lib/system/log.h"
 
 struct restoration {
@@ -175,6 +176,7 @@ void output_restore(struct output_round *round, const struct output_round *befor
 {
 	size_t count = sessions->count;
 	const struct output_file *newest;
+	double age_s; /* negative if the writer's clock is ahead */
 	SCOPED_FREE struct output_files *lists = xcalloc(3 * count, sizeof(*lists));
 	struct restoration all = { { .round = round, .moment = OUTPUT_INTERRUPTED },
 				   before,
@@ -191,8 +193,10 @@ void output_restore(struct output_round *round, const struct output_round *befor
 	if (supply(&all, sessions))
 		output_pass_run(&all.pass, restore_host);
 	newest = output_save_newest(&all.pass.copies, 0);
+	age_s = newest ? clock_wall() - (double)newest->modified_ns * 1e-9 : 0;
 	if (newest)
-		log_info("the newest saved file is '%s'", newest->name);
+		log_info("the newest saved file is '%s', written %s ago", newest->name,
+			 units_show_seconds(age_s > 0 ? age_s : 0).text);
 	round->is_first &= !newest;
 	output_pass_end(&all.pass);
 	for (size_t i = 0; i < 3 * count; i++)

@@ -450,7 +450,7 @@ static void stop_by_server(void *arg, double grace_s, bool now)
 		outputs->cancelled = 1;
 }
 
-static void await_thread(struct outputs *outputs, struct control_server *server)
+static void await_thread(struct outputs *outputs, const char *cause, struct control_server *server)
 {
 	const struct control_handlers handlers = { report_status, stop_by_server, outputs };
 	double began = clock_now(), announced = began + SLOW_S;
@@ -465,7 +465,8 @@ static void await_thread(struct outputs *outputs, struct control_server *server)
 				    "the disk is full");
 		if (clock_now() < announced)
 			continue;
-		log_info("saving the outputs; press Ctrl-C to leave them as they are");
+		log_info("%s%ssaving the outputs; press Ctrl-C to leave them as they are", cause,
+			 cause[0] ? "; " : "");
 		announced = INFINITY;
 	}
 	pthread_join(outputs->thread, NULL);
@@ -480,7 +481,8 @@ static bool is_collected(const struct output_round *round)
 	return round->limit != 0;
 }
 
-void outputs_end(struct outputs *outputs, enum output_moment moment, struct control_server *server)
+void outputs_end(struct outputs *outputs, enum output_moment moment, const char *cause,
+		 struct control_server *server)
 {
 	SCOPED_FREE char *received = path_join(outputs->env.directory, OUTPUT_RECEIVED_LIST);
 	bool collected;
@@ -493,7 +495,7 @@ void outputs_end(struct outputs *outputs, enum output_moment moment, struct cont
 	if (!outputs->runs)
 		return;
 	outputs->moment = moment;
-	await_thread(outputs, server);
+	await_thread(outputs, cause, server);
 	outputs->runs = false;
 	outputs->is_pending = true;
 	outputs->missed.text[0] = '\0';

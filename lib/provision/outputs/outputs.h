@@ -57,8 +57,9 @@ bool outputs_only_collect(const struct outputs *outputs);
 /* Call it often on the main thread, with the last step that the program has reported. */
 void outputs_poll(struct outputs *outputs, uint64_t step);
 /* After the workers have exited: freezes the outputs, while serving `server`. A further signal
- * cancels that. Does nothing unless outputs_begin succeeded. */
-void outputs_end(struct outputs *outputs, enum output_moment moment, struct control_server *server);
+ * cancels that. Does nothing unless outputs_begin succeeded. A long wait logs `cause`, if any. */
+void outputs_end(struct outputs *outputs, enum output_moment moment, const char *cause,
+		 struct control_server *server);
 /* True if the program has ended early with large outputs, which stay on the hosts for its next
  * start. That start need not wait for outputs_finish. Accepts NULL. */
 bool outputs_stay(const struct outputs *outputs);

@@ -78,6 +78,17 @@ static void the_live_line_shows_the_output_and_then_the_steps(void **state)
 		plain = live_line(&programs, NULL);
 		assert_int_equal(strstr(plain, "step 1/4") != NULL, i == 0);
 	}
+	for (int is_bar = 0; is_bar < 2; is_bar++) { /* it shows a bar, but not half a line */
+		SCOPED_FREE char *plain = NULL;
+
+		programs.logged = -INFINITY;
+		programs.logged_steps = 0;
+		buf_addf(&programs.echo.out.pending, "\rold%cepoch 0", is_bar ? '\r' : '\n');
+		echo_flush(&programs.echo, false, NULL);
+		plain = live_line(&programs, echo_incomplete_line(&programs.echo));
+		assert_non_null(strstr(plain, "step 1/4"));
+		assert_int_equal(strstr(plain, "epoch 0") != NULL, is_bar);
+	}
 	progress_close(progress);
 	metrics_close(env.metrics, NULL);
 	rundir_release(&rundir);
