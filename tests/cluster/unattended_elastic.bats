@@ -68,6 +68,7 @@ lose_and_regain() { # HOST OTHERS
 end_follower() {
 	kill -TERM "$(user status run --json | json 'it["pid"]')"
 	until_true test ! -e run/socket
+	until_true test ! -e run/lock.holder
 }
 
 assert_idle() {

@@ -15,6 +15,7 @@ lab_up() { # TOPOLOGY: in setup_file
 	export LAB_NAME PATH="$REPO/tests/lab:$PATH"
 	DSTRAIN=$(realpath "${DSTRAIN:-$REPO/dstrain}")
 	export DSTRAIN
+	export XDG_STATE_HOME=$BATS_FILE_TMPDIR/state # or `stop run` could find a run of the developer
 	lab up "$1" >/dev/null
 }
 
