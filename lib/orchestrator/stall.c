@@ -271,7 +271,8 @@ bool stall_follow_stop(struct watch *w)
 	bool waits = halt->holding && halt->patient && stop_signal();
 
 	for (size_t i = 0; i < w->s->count; i++)
-		if (w->s->channels[i].beat.writes && w->s->channels[i].last_received > now - BEAT_S)
+		if (!w->s->channels[i].ended && w->s->channels[i].beat.writes &&
+		    w->s->channels[i].last_received > now - BEAT_S)
 			stop->wrote = now;
 	if (!halt->holding) {
 		*stop = (struct watch_stop){ .began = now, .shown = now, .wrote = stop->wrote };

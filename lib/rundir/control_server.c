@@ -292,7 +292,7 @@ void control_invitation(struct control_server *server, const struct json *reply)
 void control_restart(struct control_server *server, const char *cause)
 {
 	if (server)
-		error_set(&server->note, "%s%s", cause, cause[0] ? "; preparing to restart" : "");
+		error_set(&server->note, "%s%s", cause, cause[0] ? "; restarting if possible" : "");
 }
 
 void control_resize(struct control_server *server, control_resizer *resize, void *arg)

@@ -274,10 +274,17 @@ int rundir_open(struct rundir *out, const char *path, struct error *err)
 
 int rundir_reset(const char *path, struct error *err)
 {
-	static const char *const results[] = {
-		RUNDIR_METRICS, RUNDIR_RANK_TIMES, "metrics.prom", RUNDIR_RESULT,  RUNDIR_LINKS,
-		RUNDIR_PLAN,	RUNDIR_POOL,	   RUNDIR_PRIVACY, RUNDIR_DIAGRAM, NULL
-	};
+	static const char *const results[] = { RUNDIR_METRICS,
+					       RUNDIR_RANK_TIMES,
+					       "metrics.prom",
+					       RUNDIR_RESULT,
+					       RUNDIR_LINKS,
+					       RUNDIR_PLAN,
+					       RUNDIR_POOL,
+					       RUNDIR_PRIVACY,
+					       RUNDIR_DIAGRAM,
+					       RUNDIR_FORMER,
+					       NULL };
 	static const char *const folders[] = { RUNDIR_CHECKPOINTS, RUNDIR_LOGS };
 	struct rundir rundir = { .path = xstrdup(path) };
 	SCOPED_FREE char *inside = path_join(path, ".");

@@ -242,14 +242,14 @@ status_has() {
 	begin_command --ranks 2..2 --set outputs_every=0.2s -- sh work.sh
 	until_true test -e run/outputs/out/last.pt
 	lab link h1 down
-	until_true status_has "^note .*h1.*; preparing to restart"
+	until_true status_has "^note .*h1.*; restarting if possible"
 	until_true grep -q 'cannot copy the latest outputs' said
 	lab link h1 up
 	until_true grep -q restored run/logs/rank-0.log
 	run -0 user status run
 	user stop run --now || true
 	wait "$pid" || true
-	refute_output --partial 'preparing to restart'
+	refute_output --partial 'restarting if possible'
 	run sed '/newest saved file/q' said
 	assert_line --regexp "the newest saved file is 'out/last.pt', written 3h.* ago"
 	refute_line --partial 'dstrain: saving the outputs'
