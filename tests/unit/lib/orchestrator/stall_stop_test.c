@@ -22,7 +22,8 @@ static struct watch w;
 static int stop_while_writing(void **state)
 {
 	(void)state;
-	channel = (struct channel){ .ended = true, .beat.writes = true, .last_received = INFINITY };
+	buf_release(&channel.out);
+	channel = (struct channel){ .beat.writes = true, .last_received = INFINITY };
 	run = (struct supervise){ .channels = &channel, .count = 1, .programs = &programs };
 	w = (struct watch){ .s = &run, .halt = { .usual_s = 3000, .patient = true } };
 	stall_follow_stop(&w);
@@ -59,6 +60,13 @@ static void a_late_heartbeat_does_not_interrupt_a_save(void **state)
 	assert_false(stall_follow_stop(&w));
 	w.stop.wrote = channel.last_received = clock_now() - 4;
 	assert_true(stall_follow_stop(&w));
+}
+
+static void an_ended_worker_is_not_saving(void **state)
+{
+	(void)state;
+	channel.ended = true;
+	assert_true(aborts_after(3000));
 }
 
 static void a_transfer_is_awaited_until_it_stalls(void **state)
@@ -104,6 +112,7 @@ int main(void)
 		cmocka_unit_test_setup(only_the_time_between_saves_counts, stop_while_writing),
 		cmocka_unit_test_setup(a_late_heartbeat_does_not_interrupt_a_save,
 				       stop_while_writing),
+		cmocka_unit_test_setup(an_ended_worker_is_not_saving, stop_while_writing),
 		cmocka_unit_test_setup(a_transfer_is_awaited_until_it_stalls, stop_while_writing),
 		cmocka_unit_test_setup(a_script_that_trains_on_is_not_awaited, stop_while_writing),
 		cmocka_unit_test_setup(sigterm_ends_the_wait_but_an_interrupt_does_not,
