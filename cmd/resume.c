@@ -219,7 +219,7 @@ const struct command resume_command = {
 		"RUN is a run directory or a run name from `dstrain ps`. The run keeps its hosts "
 		"and recipe unless flags override them. With the same number of ranks, the losses "
 		"of most synchronous strategies are identical to those of an uninterrupted run. A "
-		"script or a launched program starts again with its outputs restored. Options "
+		"script, also with --launch, starts again with its outputs restored. Options "
 		"after -- are added to its command line, and a whole command line replaces it.\n"
 		"Changed input files are an error unless you pass --allow-changes or select them "
 		"with --set.",

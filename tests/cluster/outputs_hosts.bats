@@ -250,7 +250,7 @@ status_has() {
 	user stop run --now || true
 	wait "$pid" || true
 	refute_output --partial 'restarting if possible'
-	run sed '/newest saved file/q' said
+	run -0 sed '/newest saved file/q' said
 	assert_line --regexp "the newest saved file is 'out/last.pt', written 3h.* ago"
 	refute_line --partial 'dstrain: saving the outputs'
 }
