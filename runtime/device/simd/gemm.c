@@ -140,7 +140,8 @@ INLINE void add_step(struct tile *t, vec (*sum)[2], size_t rows, size_t vecs, bo
 			sum[i][j] = vec_add_product(sum[i][j], v[j], t->s, adjoin ? i * t->s_y : i,
 						    i % 3 == 1);
 	t->s += PACKS ? PACKED_ROWS : adjoin ? 1 : t->s_k;
-	t->v += copies ? t->v_k : 0;
+	if (copies)
+		t->v += t->v_k;
 	t->panel += COLUMNS;
 }
 
