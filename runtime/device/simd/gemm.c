@@ -27,6 +27,8 @@ _Static_assert(BAND *PACKED_STEP >= MOST_ADJOINING * PACKED_ROWS, "a transposed 
 
 /* Tall tiles always read S from packed rows, which need only one pointer. */
 enum { PACKS = REGISTERS == 32 };
+/* Most rows of a tile that reads S in place. On ARM, vec_element needs packed rows. */
+enum { IN_PLACE = WIDTH == 16 ? 8 : PACKS ? 0 : ROWS };
 enum { UNROLL = 4 }; /* steps for each line of S that is prefetched */
 
 /* One block of k for one tile. */
@@ -37,6 +39,7 @@ struct tile {
 	const size_t *ahead;   /* [k / UNROLL]: offsets from there to prefetch */
 	size_t s_y, s_k, v_k;
 	float *panel; /* packed V: [k][COLUMNS] */
+	bool reused;  /* further rows of tiles need the panel */
 	float *c;
 	size_t c_y, c_x;
 	size_t rows, columns;
@@ -122,24 +125,25 @@ INLINE void end(const struct tile *t, vec (*sum)[2], size_t rows, size_t vecs)
 }
 
 /* Adds the next step to the sums, and advances S and V. `adjoin`: the steps of S are contiguous,
- * else its rows; `copies`: packs V into the panel while reading it. */
+ * else its rows; `copies`: reads V in place, and packs it into the panel if needed. */
 INLINE void add_step(struct tile *t, vec (*sum)[2], size_t rows, size_t vecs, bool adjoin,
 		     bool copies)
 {
+	bool packs = copies && (rows > IN_PLACE || t->reused);
 	vec v[2];
 
 	UNROLLED (j, vecs) {
 		v[j] = vec_load((copies ? t->v : t->panel) + j * WIDTH);
-		if (copies)
+		if (packs)
 			vec_store(t->panel + j * WIDTH, v[j]);
 	}
-	for (size_t j = 0; copies && j < COLUMNS; j += LINE)
+	for (size_t j = 0; packs && j < COLUMNS; j += LINE)
 		prefetch(t->v + COLUMNS + j);
 	UNROLLED (i, rows)
 		UNROLLED (j, vecs)
 			sum[i][j] = vec_add_product(sum[i][j], v[j], t->s, adjoin ? i * t->s_y : i,
 						    i % 3 == 1);
-	t->s += PACKS ? PACKED_ROWS : adjoin ? 1 : t->s_k;
+	t->s += adjoin ? 1 : PACKS ? PACKED_ROWS : t->s_k;
 	if (copies)
 		t->v += t->v_k;
 	t->panel += COLUMNS;
@@ -152,7 +156,7 @@ INLINE void multiply(const struct tile *tile, size_t rows, size_t vecs, bool adj
 	const float *c_end = t.c + (t.c_x == 1 ? rows * t.c_y : t.columns * t.c_x);
 	vec sum[ROWS][2];
 
-	if (PACKS && adjoin)
+	if (adjoin && rows > IN_PLACE)
 		__builtin_unreachable(); /* leaves these functions empty */
 	UNROLLED (i, rows)
 		UNROLLED (j, vecs)
@@ -256,6 +260,7 @@ static size_t cut(size_t count, size_t i, size_t n)
 struct block {
 	const struct gemm_part *part;
 	size_t x, width, p, k;
+	size_t rows;		      /* of a tile, at most */
 	size_t ahead[MOST_ADJOINING]; /* shared among the first tiles of each row */
 	bool first, last;	      /* the first and last block of the sums */
 	float *panels;		      /* [width / COLUMNS, rounded up][k][COLUMNS] */
@@ -374,12 +379,13 @@ static void run_band(const struct block *b, const size_t *y, size_t count)
 {
 	_Alignas(64) float packed[BAND * PACKED_STEP];
 	const struct gemm_part *part = b->part;
-	bool turns = PACKS && part->s_k == 1;
+	bool turns = b->rows > IN_PLACE && part->s_k == 1;
 	bool packs = part->s_k != 1 && (PACKS || b->width >= PACKED);
 	struct tile t = { .k = b->k,
 			  .s_y = part->s_y,
 			  .s_k = turns || packs ? PACKED_ROWS : part->s_k,
 			  .v_k = part->v_k,
+			  .reused = part->y > b->rows,
 			  .c_y = part->c_y,
 			  .c_x = part->c_x,
 			  .beta = b->first ? part->beta : 1,
@@ -402,7 +408,7 @@ static void run_band(const struct block *b, const size_t *y, size_t count)
 static void run_block(const struct block *b)
 {
 	const struct gemm_part *part = b->part;
-	size_t count = pieces(part->y, ROWS), y[BAND + 1];
+	size_t count = pieces(part->y, b->rows), y[BAND + 1];
 
 	if (!part->stored)
 		fill_panels(b);
@@ -424,8 +430,10 @@ void KERNEL(gemm)(const struct gemm_part *part)
 	_Alignas(64) float panels[MOST_BLOCK];
 	size_t count = pieces(part->k, part->s_k == 1 ? MOST_ADJOINING : MOST_SCATTERED);
 	size_t most = MOST_BLOCK / (pieces(part->k, count) * COLUMNS) * COLUMNS;
-	struct block b = { .part = part, .panels = panels };
+	struct block b = { .part = part, .panels = panels, .rows = ROWS };
 
+	if (IN_PLACE > 0 && part->s_k == 1 && (part->y <= IN_PLACE || part->x <= 2 * COLUMNS))
+		b.rows = IN_PLACE; /* transposing S would not pay */
 	most = pieces(pieces(part->x, COLUMNS), pieces(part->x, most)) * COLUMNS;
 	for (b.x = 0; b.x < part->x; b.x += b.width) {
 		b.width = at_most(part->x - b.x, most);
@@ -434,7 +442,8 @@ void KERNEL(gemm)(const struct gemm_part *part)
 			b.k = cut(part->k, i + 1, count) - b.p;
 			b.first = i == 0;
 			b.last = i == count - 1;
-			plan_prefetch(&b);
+			if (part->y > b.rows && part->x > 2 * COLUMNS)
+				plan_prefetch(&b);
 			run_block(&b);
 		}
 	}
