@@ -92,6 +92,7 @@ class Exchange:
         self._index = {id(w): i for i, (_, w) in enumerate(tensors.weights, statistics)}
         self._device = tensors.device
         self._stream = torch.cuda.Stream(tensors.device) if tensors.on_gpu else None
+        self._taken: torch.cuda.Event | None = None  # follows the device's copies of a sum
         self.fence = Fence(tensors.device)
         self._map(*shared, tensors)
         self._codes: Codes | Factors | None = None  # set while the device encodes
@@ -196,7 +197,7 @@ class Exchange:
         self._step = DdpStep()
         if not self.mode & Mode.REPLICATED:
             self._copy_out()
-        self._link.send(DdpRebuild(bytes(lost)))
+        self._hand_over(DdpRebuild(bytes(lost)))
         self.begin_step()
 
     def release(self) -> bool:
@@ -326,6 +327,8 @@ class Exchange:
                 for _, gradient in gradients:
                     gradient.zero_()
             done()
+        if self._stream and self.mode & Mode.EXCHANGES and not self._step.flags & KEEPS_GRADIENT:
+            self._taken = torch.cuda.current_stream(self._device).record_event()
         if isinstance(self._codes, Factors):
             self._sample_gradients(GRADIENT)
         self._pass = BackwardPass(len(self._slices.rows))
@@ -363,6 +366,13 @@ class Exchange:
     def _synchronize(self) -> None:
         if self._stream:
             torch.cuda.current_stream(self._device).synchronize()
+
+    def _hand_over(self, message: Message) -> None:
+        """Sends a message after which a new strategy may overwrite the last sum."""
+        if self._taken:
+            self._taken.synchronize()
+            self._taken = None
+        self._link.send(message)
 
     def _copy_out(self) -> None:
         """If the weights stay on the device, copies only running statistics and samples."""
@@ -450,21 +460,21 @@ class Exchange:
         if self._overflowed and self.tensors:  # the script may not have skipped the update
             self.status.nonfinite = next((self._index[id(w)] + 1 for _, w in self.tensors.weights
                                           if real(w.data).isnan().any()), 0)
-        self._link.send(updated)
+        self._hand_over(updated)
         self.begin_step(alone=last and bool(self.mode & Mode.HOST_SUMS))
         return bool(self._step.flags & SHARES_STATE)
 
     def reset(self) -> None:
         """Restarts the strategy from the current weights. All ranks call it before a step."""
         if self.mode & Mode.EXCHANGES:
-            self._link.send(DdpReset())
+            self._hand_over(DdpReset())
         self.begin_step()
 
     def fall_back(self, reason: str) -> Sequence[int]:
         """Ends the strategy. Returns the members of DdpFellBack."""
         reply = DdpFellBack(differ=False, quantises=False)
         if self.mode & Mode.EXCHANGES:
-            self._link.send(DdpFallBack(reason.encode()))
+            self._hand_over(DdpFallBack(reason.encode()))
             reply = cast(DdpFellBack, self._receive())
         if self.suspended:
             raise RuntimeError(f"cannot continue without the lost ranks, because {reason}")
