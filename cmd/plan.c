@@ -405,6 +405,16 @@ static void print_plan_flags(const struct plan *plan, const struct job *job)
 		printf(" --compress none");
 }
 
+static void suggest_exact(const struct plan_list *list, const struct job *job)
+{
+	for (const struct plan *plan = list->plans; plan < list->plans + list->count; plan++)
+		if (plan->kind < PLAN_DS_SYNC && !plan->on_request) {
+			printf("\nfor an exact plan:");
+			print_plan_flags(plan, job);
+			return;
+		}
+}
+
 static void suggest_run(const struct query *query)
 {
 	const struct plan_flags *flags = flags_of(query);
@@ -412,7 +422,7 @@ static void suggest_run(const struct query *query)
 	bool local = strcmp(hosts, "local") == 0 || strncmp(hosts, "local:", strlen("local:")) == 0;
 
 	if (needs_other_plan(query) && query->survey.list.plans[0].kind == PLAN_DS_SYNC)
-		printf("\nfor an exact plan: --set sync.allreduce=NAME --set sync.order=planned");
+		suggest_exact(&query->survey.list, &query->load.job);
 	printf("\nnext: dstrain run %s", shell_path(flags->common.operands[0]).text);
 	if (flags->job.hosts || (local && !query->load.job.params.emulate))
 		printf(" --hosts %s",

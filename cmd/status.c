@@ -234,7 +234,8 @@ static int status(const struct flags *flags)
 		output_json(run.facts);
 	} else {
 		print_run(&run);
-		print_diagram(&run);
+		if (!changes_dropped(run.facts)) /* its groups would include them */
+			print_diagram(&run);
 		print_ranks(json_get(run.facts, "ranks"));
 		changes_print(run.facts);
 		print_decisions(&run);

@@ -209,7 +209,7 @@ static int select_hosts(struct links *links, const struct hosts *hosts, struct e
 
 void network_log_reuse(double age_s)
 {
-	log_info("reusing the probe of %s ago; to measure again: dstrain probe",
+	log_info("reusing the rates measured %s ago; to measure again: dstrain probe",
 		 units_show_seconds(age_s).text);
 }
 

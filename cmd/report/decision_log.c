@@ -100,10 +100,11 @@ struct json *decision_log_json(const struct decision_log *log)
 	for (size_t i = count > IN_REPORT ? count - IN_REPORT : 0; i < count; i++) {
 		const struct json *decision = json_at(log->list, i);
 		struct json *json = json_add_object(list, NULL);
+		SCOPED_FREE char *why = plan_label(json_get_text_or(decision, "why", ""));
 
 		json_add_count(json, "step", json_get_count(decision, "step", 0));
 		json_add_text(json, "summary", json_get_text_or(decision, "summary", ""));
-		json_add_text(json, "why", json_get_text_or(decision, "why", ""));
+		json_add_text(json, "why", why);
 		json_add_text(json, "flags", json_get_text_or(decision, "flags", ""));
 		json_add_real(json, "step_s", json_get_real(decision, "step_s", NAN));
 		json_add_real(json, "measured_s", measured_s(&log->steps[i]));

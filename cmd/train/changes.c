@@ -58,6 +58,17 @@ void changes_log(size_t ranks, uint64_t step)
 		 (unsigned long long)step);
 }
 
+unsigned long long changes_dropped(const struct json *facts)
+{
+	const struct json *members = json_get(facts, "members");
+	unsigned long long world =
+		json_get_count(facts, "world", json_size(json_get(facts, "ranks")));
+	unsigned long long left =
+		json_get_count(json_at(members, json_size(members) - 1), "ranks", world);
+
+	return json_get(facts, "command") && left < world ? world - left : 0;
+}
+
 static void show_hosts(struct buf *out, const struct json *hosts)
 {
 	size_t count = json_size(hosts);

@@ -23,6 +23,8 @@ struct json *change_json(const struct change *change); /* a row of metrics.jsonl
 /* Appends the changes that a run has recorded to an array. */
 void changes_read(struct json *changes, const char *run_dir);
 void changes_log(size_t ranks, uint64_t step); /* announces a further attempt */
+/* Returns how many of a script's ranks were missing when it last trained. */
+unsigned long long changes_dropped(const struct json *facts);
 /* Prints the history in a run's status or result as a table, if the membership ever changed. */
 void changes_print(const struct json *facts);
 

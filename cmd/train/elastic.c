@@ -63,6 +63,7 @@ struct elastic {
 	double stepped;	 /* time of the last step; 0: none yet */
 	double resized;	 /* time of a resize since the hosts were chosen; 0: none */
 	bool resizing;	 /* that resize may still change the hosts */
+	char cause[64];	 /* of that resize */
 };
 
 /* True while further hosts may soon be ready. A command that lacks a host takes any checkpoint. */
@@ -130,7 +131,7 @@ static enum supervise_pause elastic_pauses(void *arg, bool defers)
 	elastic->pool.pausing = true;
 	pause = elastic->keeps ? pause : SUPERVISE_SAVE;
 	set_why(elastic, owner			? xstrdup(owner)
-			 : elastic->resized > 0 ? xstrdup("resize requested")
+			 : elastic->resized > 0 ? xstrdup(elastic->cause)
 						: xasprintf("hosts for %zu ranks are available",
 							    change.next_ranks));
 	log_info("%s; %s before changing hosts", elastic->why,
@@ -164,9 +165,10 @@ static int read_hosts(struct hosts *hosts, const char *spec, struct error *err)
 	return status;
 }
 
-int elastic_change(struct elastic *elastic, const char *range, struct hosts *hosts, bool only_names,
-		   struct error *err)
+int elastic_change(struct elastic *elastic, const struct json *request, struct hosts *hosts,
+		   bool only_names, struct error *err)
 {
+	const char *range = json_get_text(request, "ranks");
 	struct members *members = &elastic->pool.members;
 	struct members wanted = { .least = members->least, .most = members->most };
 	struct hosts complete;
@@ -202,6 +204,8 @@ int elastic_change(struct elastic *elastic, const char *range, struct hosts *hos
 		elastic_record(elastic);
 		elastic->resized = clock_now();
 		elastic->resizing = true;
+		snprintf(elastic->cause, sizeof(elastic->cause), "%s",
+			 json_get_text_or(request, "why", "resize requested"));
 		return 0;
 	}
 	return -1;
@@ -214,8 +218,7 @@ static int elastic_resize(void *arg, const struct json *question, struct error *
 
 	if (spec && read_hosts(&hosts, spec, err) < 0)
 		return -1;
-	return elastic_change(arg, json_get_text(question, "ranks"), &hosts,
-			      spec && !file_exists(spec), err);
+	return elastic_change(arg, question, &hosts, spec && !file_exists(spec), err);
 }
 
 static void elastic_lose(void *arg, const struct host *host, bool answers, const char *why)

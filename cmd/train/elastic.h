@@ -25,10 +25,10 @@ int elastic_open(struct train *train, struct error *err);
 /* Call once the run is open. Records the run and checks whether the hosts' owners need them.
  * Returns true if workers of the previous orchestrator may be waiting. */
 bool elastic_begin(struct elastic *elastic);
-/* Takes another range of ranks, other hosts, or both. `range` may be NULL, and `hosts` empty.
+/* Takes the request's "ranks", other hosts, or both. `hosts` may be empty.
  * On success, moves `hosts`. `only_names` is as in members_complete. */
-int elastic_change(struct elastic *elastic, const char *range, struct hosts *hosts, bool only_names,
-		   struct error *err);
+int elastic_change(struct elastic *elastic, const struct json *request, struct hosts *hosts,
+		   bool only_names, struct error *err);
 /* Fills in the facts. `shortage` receives the reason if too few ranks can train. */
 void elastic_observe(struct elastic *elastic, struct driver_facts *facts, struct error *shortage);
 /* Chooses the hosts and the initial state of the next attempt. */

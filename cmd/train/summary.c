@@ -248,6 +248,9 @@ static void print_command(const struct json *result)
 	table_add_pair(&table, "ran", "%llu process%s on %llu host%s for %s", world,
 		       world == 1 ? "" : "es", hosts, hosts == 1 ? "" : "s",
 		       units_show_seconds(json_get_real(result, "elapsed_s", 0)).text);
+	if (changes_dropped(result))
+		table_add_pair(&table, "ended with", "%llu of them",
+			       world - changes_dropped(result));
 	summary_add_steps(&table, result);
 	if (skipped)
 		table_add_pair(&table, "skipped", "%llu sample%s of lost ranks", skipped,

@@ -168,7 +168,7 @@ static int take_resize(void *arg, const struct json *request, struct error *err)
 	struct train *train = arg;
 	SCOPED(hosts_release) struct hosts hosts = record_hosts(json_get(request, "members"));
 
-	if (elastic_change(train->elastic, json_get_text(request, "ranks"), &hosts, false, err) < 0)
+	if (elastic_change(train->elastic, request, &hosts, false, err) < 0)
 		return -1;
 	record_resize(train->rundir.path, request);
 	return 0;

@@ -254,7 +254,12 @@ int live_resize(const struct queue_job *job, const char *hosts_path)
 {
 	struct json *request = control_client_request("resize");
 	SCOPED_JSON struct json *reply = NULL;
+	bool borrows = false;
 
+	for (size_t i = 0; i < job->host_count; i++)
+		borrows |= job->hosts[i].loaned && job->hosts[i].has;
+	json_add_text(request, "why",
+		      borrows ? "resized by the queue with a loan" : "resized by the queue");
 	json_add_text(request, "hosts", hosts_path);
 	reply = ask(job, request, RESIZE_S);
 	if (!json_has_text(reply, "kind", "error"))

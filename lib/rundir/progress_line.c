@@ -117,6 +117,9 @@ void progress_add_row(struct buf *out, const struct progress_totals *totals,
 	int width = totals->perplexity ? 10 : 8;
 	bool worst = !isnan(eval->worst_accuracy);
 
+	if (heading && !isnan(heading->worst_accuracy))
+		buf_addf(out,
+			 "worst rank: the lowest accuracy of a rank's weights before averaging\n");
 	if (heading)
 		buf_addf(out, "epoch  %*s  train loss  %s  %*s  seconds%s\n", digits, "step", loss,
 			 width, name, isnan(heading->worst_accuracy) ? "" : "  worst rank");

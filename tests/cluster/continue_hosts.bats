@@ -68,8 +68,12 @@ end_training() {
 	start_training
 	lab link h3 down
 	wait_for 300 has_ranks "3 2" || { cat said && false; }
+	run -0 user status run
+	refute_line --regexp '^network '
 	lab link h3 up
 	wait_for 300 has_ranks "3 2 3" || { cat said && false; }
+	run -0 user status run
+	assert_line --regexp '^network '
 	end_training
 	run -0 grep -c '^first [1-9][0-9]*0$' out
 	assert_output 1
@@ -86,4 +90,5 @@ end_training() {
 	until_true no_worker_on h2
 	end_training
 	assert_equal "$(grep '^first' out)" "first 0"
+	grep -Eq '^ended with +2 of them' out
 }

@@ -115,6 +115,7 @@ trains_on() { # RUN HOST
 	until_true shows 'training +1 of 1'
 	queue lend h2
 	until_true trains_on elastic h2
+	grep -q '"why":"resized by the queue with a loan"' elastic/metrics.jsonl
 	queue lend h3
 	add --run-dir rigid --set 'model.hidden=[8192]' # its checkpoints go to the host's store
 	until_true has_steps rigid 2

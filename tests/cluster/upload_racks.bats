@@ -58,7 +58,7 @@ crosses_once() { # PROBES [FLAGS]
 }
 
 @test "run, plan and resume reuse a probe, in any order of the hosts and with either client" {
-	local reuses='reusing the probe of .*s ago; to measure again: dstrain probe$'
+	local reuses='reusing the rates measured .*s ago; to measure again: dstrain probe$'
 
 	user probe -H h4,h3,h2,h1 --seconds 5s -q
 	make_data 6

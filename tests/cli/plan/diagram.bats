@@ -107,7 +107,7 @@ prepare_islands() {
 	assert_line --regexp '^  islands '
 	refute_output --partial grid
 	local flags=(--set sync.allreduce=hierarchical --set sync.order=planned)
-	assert_line "for an exact plan: ${flags[*]/hierarchical/NAME}"
+	assert_line "for an exact plan: ${flags[*]}"
 	run -0 "$@" "${flags[@]}"
 	assert_line --partial 'the recipe runs: hierarchical, 2 racks'
 }
@@ -127,4 +127,6 @@ prepare_islands() {
 	echo '{"decisions": [{"keeps": [true], "why": "measured quality; bottleneck: a.up"}]}' >run/plan.json
 	run -0 ./dstrain status run
 	assert_line --partial 'before dropping hosts: extra steps re-estimated; bottleneck: a.up'
+	./dstrain report run -o page.html
+	grep -q 'extra steps re-estimated' page.html
 }
