@@ -2,45 +2,32 @@
 #include "cmd/unattended/follow.h"
 
 #include <math.h>
-#include <signal.h>
 
 #include "cmd/cli/cmd.h"
-#include "cmd/cli/live_view.h"
 #include "cmd/cli/output.h"
 #include "cmd/cli/train_flags.h"
-#include "cmd/train/detach.h"
 #include "cmd/train/elastic.h"
 #include "cmd/train/summary.h"
 #include "cmd/train/train.h"
+#include "cmd/unattended/follower.h"
 #include "cmd/unattended/record.h"
-#include "cmd/unattended/recruiter.h"
-#include "cmd/unattended/visit.h"
-#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
-#include "lib/base/units.h"
 #include "lib/orchestrator/heartbeat.h"
 #include "lib/rundir/collect.h"
-#include "lib/rundir/control_client.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/runs.h"
-#include "lib/rundir/safe_copy.h"
-#include "lib/system/backlog.h"
-#include "lib/system/child.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 #include "lib/system/terminal.h"
 
-#define LOOK_S	  0.05
-#define STATUS_S  0.5  /* interval of status requests */
-#define STALE_S	  5.0  /* age at which a status is out of date */
-#define RETRY_S	  2.0  /* interval of connections */
-#define BACKLOG_S 5.0  /* longest wait of a command for the results of a live run */
-#define SILENT_S  20.0 /* after which a stop gives up, and an elastic run leaves its coordinator */
+#define LOOK_S	 0.05
+#define RETRY_S	 2.0  /* interval of connections */
+#define SILENT_S 20.0 /* after which a stop gives up, and an elastic run leaves its coordinator */
 
 enum finding {
 	FOUND_NOTHING, /* the host cannot be reached, or its files cannot be copied */
@@ -49,274 +36,11 @@ enum finding {
 	FOUND_ENDED /* and all its files are here */
 };
 
-struct follower {
-	struct follow *follow;
-	const struct train_flags *flags;
-	struct json *record;
-	struct hosts hosts;
-	struct heartbeat *heartbeat; /* serves control clients during connections */
-	struct recruiter recruiter;
-	struct visit visit;
-	struct child watch; /* the agent of that name */
-	struct live_view view;
-	struct alerts alerts;
-	const char *on_end; /* the --notify command */
-	uint64_t logged;    /* bytes of the coordinator's log that were shown */
-
-	struct json *status;  /* the coordinator's latest; NULL: none yet */
-	struct json *result;  /* in case it cannot write that to its disk */
-	double event_time;    /* of the last event, which each connection repeats */
-	double regained;      /* time of the first message after a silence */
-	double asked;	      /* time of the last request for it */
-	double status_time;   /* Unix time, which includes a sleep of this machine */
-	double reached;	      /* time of the last round from the coordinator, or of the start */
-	uint64_t newest_step; /* of the checkpoints in the last complete round */
-	double copied;	      /* Unix time at which the second host had the newest work */
-	double warned_s;      /* the time since then at the last warning */
-	bool lacks_outputs;   /* the coordinator does */
-	bool was_found, was_live, has_ended, is_killed;
-	bool is_connected; /* to the coordinator */
-	bool from_copy;	   /* the last finding is that of the copy */
-	struct error why;  /* of FOUND_NOTHING */
-	struct error reported;
-
-	struct json *stop; /* request for the coordinator; NULL: none */
-	bool is_stop_sent; /* on the current connection */
-	double stop_time;  /* of the request */
-	double connected;  /* time of the latest login */
-	int signal;	   /* the first one; 0: none */
-	bool leaves;	   /* without collecting the run */
-	struct error gone; /* why the run directory is no longer this run's; empty: it is */
-};
-
-/* Another run may have taken the path, so nothing must be written there any more. */
-static bool is_gone(struct follower *follower)
-{
-	if (!follower->gone.text[0] &&
-	    rundir_check(&follower->follow->rundir, &follower->gone) == 0)
-		return false;
-	control_server_end_log(follower->follow->server);
-	follower->leaves = true;
-	return true;
-}
-
-/* Lets the command return that has started this process in the background. */
-static void detach_follower(struct follower *follower)
-{
-	struct follow *follow = follower->follow;
-	SCOPED_FREE char *log = NULL;
-
-	if (!follower->flags->detach || follow->is_detached || follow->mode == FOLLOW_CHANGED ||
-	    is_gone(follower))
-		return;
-	follow->is_detached = true;
-	log = rundir_file(&follow->rundir, RUNDIR_LOG);
-	control_server_end_log(follow->server);
-	detach_begun(follow->rundir.path, log);
-	if (follow->mode == FOLLOW_COLLECTED)
-		log_level_set(LOG_INFO);
-}
-
-static bool is_silent(const struct follower *follower)
-{
-	return clock_wall() > follower->status_time + STALE_S;
-}
-
-static void report_status(void *arg, struct json *out)
-{
-	const struct follower *follower = arg;
-	const char *problem = follower->reported.text;
-	struct error stale;
-
-	for (const char *key = NULL;
-	     follower->status && (key = json_next_key(follower->status, key));)
-		if (!json_get(out, key))
-			json_copy_member(out, follower->status, key);
-	json_copy_member(out, follower->record, "coordinator");
-	json_copy_member(out, json_get(follower->record, "result"), "started");
-	if (follower->was_live)
-		json_add_real(out, "collected_s", clock_now() - follower->reached);
-	if (problem[0] && follower->reported.kind == ERROR_WRITE)
-		json_add_text(out, "unsaved", problem);
-	if (follower->status && follower->is_connected && !is_silent(follower))
-		return;
-	json_remove(out, "ranks");
-	if (follower->is_connected ? follower->result || follower->visit.mirror.is_final
-				   : follower->has_ended && !problem[0]) {
-		json_add_text(out, "state", "stopping");
-		return;
-	}
-	error_set(&stale, "the coordinator on '%s' is not responding",
-		  json_get_text(follower->record, "coordinator"));
-	json_add_text(out, "state",
-		      follower->is_connected && is_silent(follower) ? "silent" : "unattended");
-	json_add_text(out, "stale", problem[0] ? problem : stale.text);
-	if (follower->status)
-		json_add_real(out, "stale_s", clock_wall() - follower->status_time);
-}
-
-static void request_stop(void *arg, double grace_s, bool now)
-{
-	struct follower *follower = arg;
-
-	json_free(follower->stop);
-	follower->stop = control_client_request("stop");
-	json_add_real(follower->stop, "grace_s", grace_s);
-	json_add_bool(follower->stop, "now", now);
-	follower->is_stop_sent = false;
-	follower->stop_time = clock_now();
-}
-
-/* Closing the terminal or shutting down must not stop the run, so only Ctrl-C does. */
-static void take_signals(struct follower *follower)
-{
-	for (int signal; (signal = stop_take());) {
-		follower->signal = follower->signal ? follower->signal : signal;
-		follower->leaves |= signal != SIGINT;
-		if (signal == SIGINT)
-			request_stop(follower, NAN,
-				     follower->stop && clock_now() < follower->stop_time + 1);
-	}
-	stop_forget();
-}
-
-/* Warns if the newest work has long been on the coordinator alone. */
-static void check_second(struct follower *follower)
-{
-	struct json *status = follower->status;
-	const struct json *second = json_get(status, SAFE_COPY_SECOND);
-	double newest = json_get_real(json_get(status, "backup"), "home_time", 0);
-	double copied = json_get_real(second, "time", 0), age_s;
-	struct alerts *alerts = &follower->alerts;
-	struct error why;
-
-	json_remove(status, "backup");
-	if (copied >= newest || !json_get_text(follower->record, "copy") || follower->copied == 0) {
-		follower->copied = clock_wall();
-		follower->warned_s = 0;
-	}
-	age_s = clock_wall() - fmax(follower->copied, copied);
-	error_set(&why, "the copy on '%s' is out of date: %s",
-		  json_get_text_or(follower->record, "copy", ""),
-		  json_get_text_or(second, "problem", "the transfer is slow"));
-	if (age_s > alert_patience(alerts) || json_get(second, "problem"))
-		json_add_text(status, SAFE_COPY_WARNING, why.text);
-	if (age_s > fmax(alert_patience(alerts), 2 * follower->warned_s)) {
-		follower->warned_s = age_s;
-		log_warn("%s", why.text);
-		alert_raise(alerts, ALERT_BACKUP, why.text);
-	}
-}
-
-/* Adds its age to an event that was missed. Otherwise, an age only means that the clocks differ. */
-static void date_missed(const struct follower *follower, struct json *event)
-{
-	double age_s = clock_wall() - json_get_real(event, "time", 0);
-	SCOPED_FREE char *text = NULL;
-
-	if (age_s < STALE_S || clock_now() > follower->regained + STALE_S)
-		return;
-	text = xasprintf("%s (this happened %s ago)", json_get_text_or(event, "message", ""),
-			 units_show_seconds(round(age_s)).text);
-	json_add_text(event, "message", text);
-}
-
-static void take_message(struct follower *follower, struct json *message)
-{
-	struct control_server *server = follower->follow->server;
-	const char *alert = follower->alerts.command;
-
-	if (!follower->status || is_silent(follower))
-		follower->regained = clock_now();
-	if (json_has_text(message, "kind", "status")) {
-		recruiter_update(&follower->recruiter, message);
-		json_free(follower->status);
-		follower->status = json_clone(message);
-		if (is_silent(follower) && !json_get(message, "stale"))
-			follower->is_stop_sent = false; /* the request may have been dropped */
-		follower->status_time = clock_wall() - json_get_real(message, "stale_s", 0);
-		check_second(follower);
-		return;
-	}
-	if (json_has_text(message, "kind", "result")) {
-		json_free(follower->result);
-		follower->result = json_clone(message);
-		return;
-	}
-	if (json_has_text(message, "kind", "event")) {
-		if (json_get_real(message, "time", 0) <= follower->event_time)
-			return;
-		follower->event_time = json_get_real(message, "time", 0);
-		json_add_text(message, "run_dir", follower->follow->rundir.path);
-		date_missed(follower, message);
-		if (alert)
-			alert_run(alert, message);
-	}
-	if (json_has_text(message, "kind", "picture") && json_get_text(message, "narrow") && server)
-		control_server_progress(server, json_get_text_or(message, "full", ""),
-					json_get_text(message, "narrow"));
-	else
-		control_server_send(server, message);
-	if (!follower->flags->detach)
-		live_view_show(&follower->view, message);
-}
-
-static void send_request(struct follower *follower, struct json *request)
-{
-	json_print(request, 0, &follower->watch.input);
-	buf_add(&follower->watch.input, "\n", 1);
-	json_free(request);
-}
-
-/* Exchanges messages with the coordinator, without blocking. */
-static void exchange(struct follower *follower)
-{
-	struct child *watch = &follower->watch;
-	struct control_client lines = { .fd = watch->process.out, .in = watch->output };
-	struct json *message;
-	int got;
-
-	if (follower->stop && !follower->is_stop_sent)
-		send_request(follower, json_clone(follower->stop));
-	follower->is_stop_sent = true;
-	if (clock_now() > follower->asked + STATUS_S && !watch->input.length) {
-		send_request(follower, control_client_request("status"));
-		follower->asked = clock_now();
-	}
-	child_send(watch);
-	for (; (got = control_client_next(&lines, 0, &message, IGNORE_ERROR)) > 0;
-	     json_free(message))
-		take_message(follower, message);
-	watch->output = lines.in;
-	if (got < 0)
-		child_release(watch);
-	else if (follower->follow->mode == FOLLOW_COLLECTED &&
-		 (follower->status || follower->visit.is_live) &&
-		 clock_now() > follower->reached + BACKLOG_S)
-		detach_follower(follower);
-}
-
-/* Called during every wait; see output_stream.waits. */
-static int tick(void *arg, double seconds, struct error *err)
-{
-	struct follower *follower = arg;
-
-	take_signals(follower);
-	if (!is_gone(follower))
-		backlog_retry(err);
-	control_server_poll(follower->follow->server);
-	if (follower->watch.process.ops)
-		exchange(follower);
-	if (follower->leaves)
-		return error_set(err, "interrupted");
-	return seconds > 0 ? visit_wait(follower->visit.session.ssh, seconds, err) : 0;
-}
-
 static void pause_for(struct follower *follower, double seconds)
 {
 	double end = clock_now() + seconds;
 
-	while (tick(follower, 0, IGNORE_ERROR) == 0 && clock_now() < end)
+	while (follower_tick(follower, 0, IGNORE_ERROR) == 0 && clock_now() < end)
 		clock_sleep(LOOK_S);
 }
 
@@ -326,8 +50,8 @@ static void kill_silent(struct follower *follower)
 	SCOPED_FREE char *mark =
 		xasprintf("DSTRAIN_RUN=%s", json_get_text(follower->record, "mark"));
 
-	if (!json_get_bool(follower->stop, "now", false) || !is_silent(follower) ||
-	    clock_now() < fmax(follower->stop_time, follower->connected) + STALE_S)
+	if (!json_get_bool(follower->stop, "now", false) || !follower_is_silent(follower) ||
+	    clock_now() < fmax(follower->stop_time, follower->connected) + FOLLOWER_STALE_S)
 		return;
 	log_warn("killing the coordinator, which is not responding");
 	host_kill(follower->visit.session.ssh, mark, "", SILENT_S, IGNORE_ERROR);
@@ -347,7 +71,7 @@ static enum finding pull_round(struct follower *follower)
 		kill_silent(follower);
 	if (status < 0 && follower->has_ended)
 		error_prefix(&follower->why, "the run has ended, but cannot be collected");
-	if (status < 0 || is_gone(follower))
+	if (status < 0 || follower_is_gone(follower))
 		return FOUND_NOTHING;
 	ending_relay_log(follower->follow, follower->record, &follower->logged);
 	follower->newest_step = visit->mirror.newest_step;
@@ -366,9 +90,9 @@ static enum finding pull_round(struct follower *follower)
 	follower->reported.text[0] = '\0';
 	follower->reached = clock_now();
 	if (follower->follow->mode == FOLLOW_COLLECTED
-		    ? follower->status || is_silent(follower)
+		    ? follower->status || follower_is_silent(follower)
 		    : follower->status && !json_has_text(follower->status, "state", "starting"))
-		detach_follower(follower);
+		follower_detach(follower);
 	return FOUND_LIVE;
 }
 
@@ -387,33 +111,9 @@ static enum finding connect_host(struct follower *follower, const char *name)
 	if (visit_start(visit, line, follower->follow->rundir.path, why) < 0)
 		return FOUND_NOTHING;
 	mirror_select(&visit->mirror, MIRROR_RESULTS | MIRROR_CHECKPOINTS);
-	visit->mirror.stream.waits = tick;
+	visit->mirror.stream.waits = follower_tick;
 	visit->mirror.stream.arg = follower;
 	return FOUND_LIVE;
-}
-
-/* Starts the agent `watch` unless it runs. Only the process that has started a script shows its
- * earlier output. */
-static int attach_coordinator(struct follower *follower)
-{
-	struct process agent = { 0 };
-	struct json *request;
-	int status;
-
-	if (follower->watch.process.ops)
-		return 0;
-	heartbeat_away(follower->heartbeat);
-	status = visit_serve(&follower->visit, "watch", &agent, &follower->why);
-	heartbeat_back(follower->heartbeat);
-	if (status < 0)
-		return -1;
-	request = control_client_request("attach");
-	json_add_bool(request, "history",
-		      follower->follow->mode == FOLLOW_STARTED && !follower->status);
-	follower->watch.process = agent;
-	follower->is_stop_sent = false;
-	send_request(follower, request);
-	return 0;
 }
 
 /* No command could find a run without a directory. If the path still has this run's record, another
@@ -425,9 +125,9 @@ static void stop_abandoned(struct follower *follower)
 
 	if (json_has_text(there, "id", json_get_text(follower->record, "id")))
 		return;
-	request_stop(follower, NAN, false);
+	follower_stop(follower, NAN, false);
 	while (follower->watch.process.ops && clock_now() < follower->stop_time + SILENT_S) {
-		exchange(follower);
+		follower_exchange(follower);
 		clock_sleep(LOOK_S);
 	}
 }
@@ -447,7 +147,7 @@ static enum finding visit_host(struct follower *follower, const char *role)
 	follower->connected = clock_now();
 	follower->is_connected = found == FOUND_LIVE && !follower->from_copy;
 	for (double began = clock_now(); found == FOUND_LIVE; began = clock_now()) {
-		found = follower->is_connected && attach_coordinator(follower) < 0
+		found = follower->is_connected && follower_attach(follower) < 0
 				? FOUND_NOTHING
 				: pull_round(follower);
 		if (found != FOUND_LIVE || follower->from_copy ||
@@ -455,10 +155,10 @@ static enum finding visit_host(struct follower *follower, const char *role)
 			break;
 		pause_for(follower, follower->status && !follower->stop
 					    ? mirror_pause(clock_now() - began)
-					    : STATUS_S / 2);
+					    : FOLLOWER_STATUS_S / 2);
 	}
 	pause_for(follower, 0);
-	if (is_gone(follower))
+	if (follower_is_gone(follower))
 		stop_abandoned(follower);
 	follower->is_connected = false;
 	child_release(&follower->watch);
@@ -519,8 +219,8 @@ static enum finding follow_hosts(struct follower *follower)
 		enum finding found = visit_both(follower);
 		bool is_known = follow->mode == FOLLOW_STARTED || follower->was_live;
 
-		take_signals(follower);
-		if (is_gone(follower))
+		follower_take_signals(follower);
+		if (follower_is_gone(follower))
 			return FOUND_NOTHING;
 		if (found == FOUND_ABSENT || found == FOUND_ENDED || follower->leaves ||
 		    !is_known || follow->mode == FOLLOW_CHANGED ||
@@ -530,9 +230,9 @@ static enum finding follow_hosts(struct follower *follower)
 		if (strcmp(follower->why.text, follower->reported.text) != 0)
 			log_warn("cannot follow the run, will try again: %s", follower->why.text);
 		follower->reported = follower->why;
-		detach_follower(follower);
+		follower_detach(follower);
 		pause_for(follower, RETRY_S);
-		if (is_gone(follower))
+		if (follower_is_gone(follower))
 			continue; /* one more try to stop the run, with its own hosts */
 		hosts_release(&follower->hosts);
 		follower->hosts = visit_hosts(follow->rundir.path);
@@ -560,7 +260,7 @@ static int follow_leave(struct follower *follower, enum finding found)
 	struct follow *follow = follower->follow;
 	const char *dir = follow->rundir.path;
 
-	if (is_gone(follower)) {
+	if (follower_is_gone(follower)) {
 		log_error("%s; to recover the run from its hosts: dstrain resume --from %s %s",
 			  follower->gone.text,
 			  shell_quote(json_get_text(follower->record, "coordinator")).text,
@@ -618,7 +318,7 @@ static int follow_open(struct follower *follower, struct error *err)
 	alerts->server = follow->server;
 	follower->status_time = clock_wall();
 	control_handlers(follow->server,
-			 &(struct control_handlers){ report_status, request_stop, follower });
+			 &(struct control_handlers){ follower_status, follower_stop, follower });
 	control_resize(follow->server, recruiter_resize, &follower->recruiter);
 	live_view_open(&follower->view, &follower->flags->common, !follower->flags->detach);
 	follower->heartbeat = heartbeat_new(NULL, &no_workers, follow->server, err);
@@ -650,7 +350,7 @@ static int follow_finish(struct follower *follower, enum finding found, const st
 	heartbeat_free(TAKE(follower->heartbeat));
 	/* A short run may finish before any status has shown that it trains. */
 	if (follow->mode == FOLLOW_STARTED && summary_is_done(ending.result))
-		detach_follower(follower);
+		follower_detach(follower);
 	ending.is_stopped = follower->stop || stop_signal();
 	return ending_report(&ending);
 }
@@ -671,7 +371,7 @@ int follow_run(struct follow *follow, const struct train_flags *flags, const str
 	} else if ((found = follow_recruiting(&follower)) == FOUND_ABSENT || found == FOUND_ENDED) {
 		status = follow_finish(&follower, found, train);
 	} else if (!follower.was_found && !follower.signal && follow->mode == FOLLOW_CHANGED &&
-		   flags->job.hosts && !is_gone(&follower)) {
+		   flags->job.hosts && !follower_is_gone(&follower)) {
 		log_warn("%s; continuing from the files on this machine", follower.why.text);
 		follow->again = ending_close_record(follow->rundir.path, follower.record);
 	} else {
