@@ -9,7 +9,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
-#include "lib/config/words.h"
+#include "lib/config/opt.h"
 
 enum { RANGE_HOSTS = 10000 };
 
@@ -34,8 +34,9 @@ static int expand_range(struct opt_texts *out, const char *text, size_t before, 
 		return error_set(err, "the host range in '%s' is empty or has more than %d hosts",
 				 text, RANGE_HOSTS);
 	for (uint64_t i = first; i <= last; i++)
-		words_add(out, "%.*s%0*llu%s", (int)before, text, (int)digits,
-			  (unsigned long long)i, after);
+		ARRAY_APPEND(out->values, out->count,
+			     xasprintf("%.*s%0*llu%s", (int)before, text, (int)digits,
+				       (unsigned long long)i, after));
 	return 0;
 }
 
@@ -52,7 +53,8 @@ int host_names_expand(struct opt_texts *out, const char *text, struct error *err
 	int status = 0;
 
 	if (!*next || (before == 0 && strchr(text, ':') && end && !end[1])) {
-		words_take(out, *next ? xstrndup(text + 1, strlen(text) - 2) : xstrdup(text));
+		ARRAY_APPEND(out->values, out->count,
+			     *next ? xstrndup(text + 1, strlen(text) - 2) : xstrdup(text));
 		return 0;
 	}
 	if (!end)
