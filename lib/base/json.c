@@ -48,6 +48,11 @@ struct json *json_parse(const char *text, size_t length, struct error *err)
 	json_error_t reason;
 	json_t *value = json_loadb(text, length, JSON_REJECT_DUPLICATES, &reason);
 
+	if (value && memchr(text, '\0', length)) { /* jansson skips one after a number */
+		json_decref(value);
+		error_set(err, "unexpected NUL byte");
+		return NULL;
+	}
 	if (value)
 		return outside(value);
 	error_set(err, "%s", reason.text);

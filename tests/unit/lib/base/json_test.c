@@ -193,6 +193,7 @@ static void broken_text_is_refused_with_its_place(void **state)
 		assert_null(json_parse(cases[i].text, strlen(cases[i].text), &err));
 		assert_string_equal(err.text, cases[i].message);
 	}
+	assert_null(json_parse("[12\0]", 5, &err));
 }
 
 static void deep_nesting_is_refused(void **state)
