@@ -138,7 +138,7 @@ $(TIERS):
 test: $(if $(T),,quick-tools)
 check: check-tools
 check-rest check-extended check-address check-thread: test-tools
-check-pinned check-gpu check-extended: gpu-tools
+check-pinned check-gpu check-extended check-pytorch: gpu-tools
 
 quick-tools:
 	$(Q)tests/deps --check build quick

@@ -70,6 +70,6 @@ for script in sys.argv[1:]: runpy.run_path(script)' "$scripts/distilgpt2.py" "$s
 	assert_output --partial "test loss"
 	echo 'import dstrain; dstrain.attach()' >wrong.py
 	printf '[mypy]\n[mypy-torch.*]\nfollow_imports = skip\n' >mypy.ini # half a minute of its own types
-	run -1 mypy --python-executable bin/python wrong.py
+	run -1 "$REPO/build/pytorch/venv-pinned/bin/python" -m mypy --python-executable bin/python wrong.py
 	assert_output --partial 'wrong.py:1: error: Missing positional arguments "model", "optimizer" in call to "attach"'
 }
