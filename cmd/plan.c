@@ -408,7 +408,7 @@ static void print_plan_flags(const struct plan *plan, const struct job *job)
 static void suggest_exact(const struct plan_list *list, const struct job *job)
 {
 	for (const struct plan *plan = list->plans; plan < list->plans + list->count; plan++)
-		if (plan->kind < PLAN_DS_SYNC && !plan->on_request) {
+		if (plan_is_allreduce(plan) && !plan->compressed && !plan->on_request) {
 			printf("\nfor an exact plan:");
 			print_plan_flags(plan, job);
 			return;

@@ -114,8 +114,8 @@ static void print_planned_bsp(const struct query *query, double exact_s)
 	SCOPED_FREE char *label = NULL;
 
 	for (const struct plan *plan = plans->plans; plan < plans->plans + plans->count; plan++)
-		if (plan->kind != PLAN_DS_SYNC && plan->kind != PLAN_LOCAL_SGD &&
-		    !plan->compressed && (!best || plan->step_s < best->step_s))
+		if (plan_is_allreduce(plan) && !plan->compressed &&
+		    (!best || plan->step_s < best->step_s))
 			best = plan;
 	if (!best || PLANNED_GAIN * best->step_s >= exact_s)
 		return;

@@ -65,7 +65,7 @@ double choice_plan_factor(const struct plan *plan, const struct plan_env *env)
 	bool rounds = plan->islands || plan->kind == PLAN_LOCAL_SGD;
 	int replicas = plan->islands ? schedule->phase[0].groups : schedule->world;
 
-	if (plan->kind != PLAN_DS_SYNC && plan->kind != PLAN_LOCAL_SGD)
+	if (plan_is_allreduce(plan))
 		return 1;
 	if (env->skewed)
 		return skewed_factor(replicas, rounds ? schedule->phases : 2, env->adam);

@@ -55,6 +55,11 @@ double plan_seconds(const struct plan *plan)
 	return plan->step_s * fmax(plan->factor, 1);
 }
 
+bool plan_is_allreduce(const struct plan *plan)
+{
+	return plan->kind != PLAN_DS_SYNC && plan->kind != PLAN_LOCAL_SGD;
+}
+
 double plan_bsp_overlap(double bytes, double bucket_bytes)
 {
 	return bucket_bytes < bytes ? (1 - bucket_bytes / bytes) * 2 / 3 : 0;

@@ -89,6 +89,7 @@ int plan_build(struct plan_list *out, const struct plan_env *env, struct error *
 void plan_list_release(struct plan_list *list);
 /* Returns the time for the progress that bsp makes in one step. */
 double plan_seconds(const struct plan *plan);
+bool plan_is_allreduce(const struct plan *plan);
 
 /* Returns bsp_overlap for gradients of `bytes` that are exchanged in buckets during the backward
  * pass, which is two thirds of the compute time. All buckets except the last can overlap. */

@@ -324,7 +324,7 @@ int plan_build(struct plan_list *out, const struct plan_env *env, struct error *
 	if (env->world > 1 && env->consensus_period > 1)
 		plan_add_local_sgd(&draft);
 	for (struct plan *plan = out->plans; plan < out->plans + out->count; plan++) {
-		if (plan->kind == PLAN_DS_SYNC || plan->kind == PLAN_LOCAL_SGD)
+		if (!plan_is_allreduce(plan))
 			plan->distance = schedule_distance(&plan->schedule);
 		plan->factor = choice_plan_factor(plan, env);
 	}

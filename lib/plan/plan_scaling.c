@@ -31,7 +31,7 @@ static int plan_step(double *step_s, const struct plan_scaling *scaling, size_t 
 		return 0;
 	if (plan_build(&list, &env, err) < 0)
 		return -1;
-	while (scaling->allreduce && list.plans[chosen].kind > PLAN_HIERARCHICAL)
+	while (scaling->allreduce && !plan_is_allreduce(&list.plans[chosen]))
 		chosen++; /* there always is a plan for bsp */
 	*step_s = list.plans[chosen].step_s;
 	return 0;
