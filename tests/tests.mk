@@ -56,7 +56,7 @@ $(UNITS): $(LIBRARY)
 	$(Q)$(CC) $(LDFLAGS) $(swiftly) -o $@ $(filter %.o,$^) $(LIBRARY) $(call link,ssh2) $(patsubst %,-l%,$(filter-out ssh2,$(LIBS))) $(openblas) -lm -ldl -lcmocka
 
 # Only this benchmark links the shared OpenBLAS, for comparison.
-$(OUT)/tests/bench/programs/gemm.o: CFLAGS := $(CFLAGS) -ffp-contract=fast
+$(OUT)/tests/bench/programs/gemm.o: ALL_CFLAGS += -ffp-contract=fast
 $(OUT)/tests/bench/programs/gemm: $(OUT)/tests/bench/programs/gemm.o $(LIBRARY)
 	$(call say,LD)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS) -lopenblas
