@@ -123,6 +123,19 @@ static void set_callback(LIBSSH2_SESSION *session, int which, void (*function)(v
 #endif
 }
 
+/* libssh2 frees the keys of an unfinished exchange only if the exchange fails. Returns -1. */
+static int abandon_handshake(struct ssh *ssh)
+{
+	bool was_connected = !ssh->lost[0];
+
+	if (was_connected)
+		snprintf(ssh->lost, sizeof(ssh->lost), "closed");
+	libssh2_session_handshake(ssh->session, ssh->fd);
+	if (was_connected) /* or it would be retried like a dropped connection */
+		ssh->lost[0] = '\0';
+	return -1;
+}
+
 static int shake_hands(struct ssh *ssh, struct error *err)
 {
 	int rc;
@@ -137,7 +150,7 @@ static int shake_hands(struct ssh *ssh, struct error *err)
 	ssh_prefer_known_keys(ssh);
 	while ((rc = libssh2_session_handshake(ssh->session, ssh->fd)) == LIBSSH2_ERROR_EAGAIN)
 		if (ssh_settle(ssh, "performing the SSH handshake", err) < 0)
-			return -1;
+			return abandon_handshake(ssh);
 	if (rc == 0)
 		return 0;
 	if (ssh->lost[0])

@@ -1,6 +1,8 @@
 /* Connecting over SSH: host keys, logging in, jump hosts, and every refusal. */
 #include "tests/support/sshd.h"
 
+#include <pthread.h>
+
 static void expect_refusal(const struct host *host, const char *const *parts)
 {
 	struct error err;
@@ -221,6 +223,50 @@ static void an_unreachable_host_is_told_apart(void **state)
 	host_release(&host);
 }
 
+struct stalling_server {
+	int listener, connection;
+	volatile int stalled;
+};
+
+/* Echoes the client's banner and algorithms, and does not answer its public key. */
+static void *stall_key_exchange(void *arg)
+{
+	struct stalling_server *mock = arg;
+	char bytes[8192];
+
+	mock->connection = accept(mock->listener, NULL, NULL);
+	for (int message = 0; message < 3; message++) {
+		ssize_t got = recv(mock->connection, bytes, sizeof(bytes), 0);
+
+		if (got > 0 && message < 2)
+			send(mock->connection, bytes, (size_t)got, MSG_NOSIGNAL);
+	}
+	mock->stalled = 1;
+	return NULL;
+}
+
+/* LeakSanitizer checks that the ephemeral keys are freed. */
+static void a_key_exchange_can_be_interrupted(void **state)
+{
+	struct stalling_server mock = { 0 };
+	struct host host;
+	struct error err;
+	struct ssh *ssh;
+	pthread_t thread;
+	int port;
+
+	(void)state;
+	mock.listener = listen_somewhere(&port);
+	host = make_host("h", port);
+	assert_int_equal(pthread_create(&thread, NULL, stall_key_exchange, &mock), 0);
+	assert_int_equal(ssh_connect_unless(&ssh, &host, &mock.stalled, &err), -1);
+	pthread_join(thread, NULL);
+	assert_string_equal(err.text, "h: interrupted");
+	close(mock.connection);
+	close(mock.listener);
+	host_release(&host);
+}
+
 static void a_server_without_keys_is_told(void **state)
 {
 	struct process other;
@@ -292,6 +338,7 @@ int main(void)
 		cmocka_unit_test(an_rsa_key_that_cannot_work_is_explained),
 		cmocka_unit_test(the_agent_unlocks_what_we_cannot),
 		cmocka_unit_test(an_unreachable_host_is_told_apart),
+		cmocka_unit_test(a_key_exchange_can_be_interrupted),
 		cmocka_unit_test(a_server_without_keys_is_told),
 		cmocka_unit_test(jump_hosts_carry_sessions),
 	};
