@@ -50,6 +50,7 @@ static void links_copy_segment(struct links *to, const struct link_segment *from
 void links_copy(struct links *to, const struct links *from)
 {
 	links_init_classes(to, (const char *const *)from->names, from->hosts, from->class_of);
+	to->incomplete = from->incomplete;
 	memcpy(to->pairs, from->pairs, links_cells(from) * sizeof(*from->pairs));
 	for (size_t i = 0; i < from->hosts; i++)
 		to->machines[i] = from->machines[i];
@@ -197,6 +198,7 @@ int links_select(struct links *out, const struct links *links, const char *const
 		}
 	}
 	select_pairs(out, links, names, chosen, hosts);
+	out->incomplete = links->incomplete;
 	for (size_t i = 0; i < links->segment_count; i++)
 		select_segment(out, &links->segments[i], chosen);
 	for (size_t i = 0; i < hosts; i++)

@@ -60,6 +60,7 @@ struct links {
 	size_t segment_count;
 	double *compute_s;	    /* [hosts] compute time of a job's step; NULL or NAN: unknown */
 	struct link_host *machines; /* [hosts] */
+	bool incomplete;	    /* a probe ended before it was sure of the structure */
 };
 
 /* Initialises all rates as unknown, without segments; `names` [hosts] are copied. */

@@ -130,6 +130,8 @@ struct json *links_json(const struct links *links)
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(host_columns); i++)
 		print_host_column(links, &host_columns[i], json);
+	if (links->incomplete)
+		json_add_text(json, "incomplete", "the structure of the network is uncertain");
 	return json;
 }
 
@@ -287,6 +289,7 @@ static int links_json_read_all(struct links *out, const struct json *json, struc
 	for (size_t i = 0; i < ARRAY_SIZE(host_columns); i++)
 		if (read_host_column(out, &host_columns[i], json, err) < 0)
 			return -1;
+	out->incomplete = json_get_text(json, "incomplete") != NULL;
 	if (json_get(json, "compute_s"))
 		out->compute_s = xcalloc(out->hosts, sizeof(*out->compute_s));
 	return read_host_column(out, &compute_column, json, err);

@@ -202,6 +202,7 @@ static double widened(double spread)
 static void survey_finish(struct survey *survey)
 {
 	survey->ended = true;
+	survey->links.incomplete = survey->cut_short;
 	infer_pairs(survey);
 	for (size_t i = 0; i < survey->hosts * survey->hosts; i++)
 		survey->links.pairs[i].spread = widened(survey->links.pairs[i].spread);
