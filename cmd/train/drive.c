@@ -329,7 +329,11 @@ static int drive_finish(struct drive *drive)
 		summary.end = SUPERVISE_FAILED;
 		summary.why = &missed;
 	}
-	train_unsent_explain(train, &summary, &explained);
+	if (summary.end == SUPERVISE_FAILED || summary.end == SUPERVISE_LOST) {
+		explained = *summary.why;
+		train_unsent_explain(&explained, &train->files, summary.report);
+		summary.why = &explained;
+	}
 	return train_finish(train, &summary, &attempt->collect);
 }
 

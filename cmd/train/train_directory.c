@@ -88,7 +88,7 @@ int train_directory_add(struct train *train, struct error *err)
 				    &train->snapshot.code, err) < 0)
 		return -1;
 	log_secrets(&train->files);
-	train_unsent_log(train);
+	train_unsent_log(&train->files, &train->load->job.launch.command);
 	return 0;
 }
 

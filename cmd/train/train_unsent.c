@@ -6,24 +6,25 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cmd/recipe/job_load.h"
-#include "cmd/train/summary.h"
-#include "cmd/train/train.h"
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/protocol/snapshot.h"
+#include "lib/provision/directory.h"
+#include "lib/provision/program_inputs.h"
+#include "lib/provision/upload/provision_files.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
 /* A hidden file, such as .gitkeep, does not make its directory count as sent. */
-static bool is_sent(const struct train *train, const char *path)
+static bool is_sent(const struct provision_files *files, const char *path)
 {
-	SCOPED_FREE char *name = program_inputs_name(&train->program_inputs, path);
+	SCOPED_FREE char *name = program_inputs_name(files->inputs, path);
 
-	for (size_t i = 0; i < train->files.listed_count; i++) {
-		const struct listed_file *file = &train->files.listed[i];
+	for (size_t i = 0; i < files->listed_count; i++) {
+		const struct listed_file *file = &files->listed[i];
 		const char *below = path_below(name, file->name);
 
 		if (path_below(file->name, name)) /* the file itself, or a link above it */
@@ -31,7 +32,7 @@ static bool is_sent(const struct train *train, const char *path)
 		if (below && path_base(below)[0] != '.')
 			return true;
 	}
-	return directory_covers(&train->program_inputs.names, name);
+	return directory_covers(&files->inputs->names, name);
 }
 
 static bool is_system(const char *path)
@@ -47,61 +48,60 @@ static bool is_system(const char *path)
 }
 
 /* Undoes what a host makes of a path. Caller frees. */
-static char *path_here(const struct train *train, const char *text)
+static char *path_here(const struct provision_files *files, const char *text)
 {
 	const char *work = strstr(text, "/dstrain/work/"), *name;
 
 	if (!work)
 		return path_expand(text);
 	work += strlen("/dstrain/work/");
-	name = path_below(train->files.workdir.id, work);
+	name = path_below(files->workdir.id, work);
 	if (!name)
 		return path_join("..", work);
 	return xstrdup(path_below(SNAPSHOT_OUTSIDE, name) ? name + strlen(SNAPSHOT_OUTSIDE) : name);
 }
 
 /* Returns the advice if the text is the path of such a file, or NULL. Caller frees. */
-static char *advise(const struct train *train, const char *text, size_t length, bool is_missed)
+static char *advise(const struct provision_files *files, const char *text, size_t length,
+		    bool is_missed)
 {
-	const char *directory = train->program_inputs.directory;
-	SCOPED_FREE char *word = xstrndup(text, length), *given = path_here(train, word);
+	const char *directory = files->inputs->directory;
+	SCOPED_FREE char *word = xstrndup(text, length), *given = path_here(files, word);
 	SCOPED_FREE char *path = path_resolve(directory, given);
 	const char *shown = path_below(directory, path) ? path_below(directory, path) : given;
 	SCOPED_FREE char *setting = xasprintf("inputs=%s", shown);
 
 	if (!file_exists(path) || path_below(path, directory) || is_system(path))
 		return NULL;
-	if (is_sent(train, path) && is_missed && !path_below(directory, path))
+	if (is_sent(files, path) && is_missed && !path_below(directory, path))
 		return xasprintf("'%s' is an input, but native code finds it under that path only "
 				 "if the path is free and writable on the host; use a symbolic "
 				 "link in the program's directory instead",
 				 shown);
-	if (is_sent(train, path))
+	if (is_sent(files, path))
 		return NULL;
 	return xasprintf(
 		"'%s' exists on this machine but is not sent to the hosts; to send it, %s%s", shown,
-		train->program_inputs.count ? "add it to inputs" : "pass --set ",
-		train->program_inputs.count ? "" : shell_quote(setting).text);
+		files->inputs->count ? "add it to inputs" : "pass --set ",
+		files->inputs->count ? "" : shell_quote(setting).text);
 }
 
-static void log_advice(const struct train *train, const char *path)
+static void log_advice(const struct provision_files *files, const char *path)
 {
-	SCOPED_FREE char *advice = advise(train, path, strlen(path), false);
+	SCOPED_FREE char *advice = advise(files, path, strlen(path), false);
 
 	if (advice)
 		log_info("%s", advice);
 }
 
-void train_unsent_log(const struct train *train)
+void train_unsent_log(const struct provision_files *files, const struct opt_texts *command)
 {
-	const struct opt_texts *command = &train->load->job.launch.command;
-
 	if (command->count)
-		log_advice(train, ".env"); /* dotenv reads it by default */
+		log_advice(files, ".env"); /* dotenv reads it by default */
 	for (size_t i = 1; i < command->count; i++) {
 		const char *word = command->values[i], *equals = strrchr(word, '=');
 
-		log_advice(train, equals ? equals + 1 : word);
+		log_advice(files, equals ? equals + 1 : word);
 	}
 }
 
@@ -121,29 +121,29 @@ static bool reports_missing(const char *line)
 
 /* Tries quoted texts, then words. A bare word without a dot or slash must precede a colon, as in
  * the messages of shell tools. Caller frees. */
-static char *search_line(const struct train *train, const char *line)
+static char *search_line(const struct provision_files *files, const char *line)
 {
 	static const char separators[] = " \t'\"`:,;=()[]";
 	char *advice = NULL;
 
 	for (const char *at = line; !advice && (at = strpbrk(at, "'\"`")); at++)
-		advice = advise(train, at + 1, strcspn(at + 1, "'\"`"), true);
+		advice = advise(files, at + 1, strcspn(at + 1, "'\"`"), true);
 	for (const char *at = line; !advice && *(at += strspn(at, separators));) {
 		size_t length = strcspn(at, separators);
 		size_t word = length - (at[length - 1] == '.'); /* without a full stop */
 
 		if (strcspn(at, "./") < word || at[length] == ':')
-			advice = advise(train, at, word, true);
+			advice = advise(files, at, word, true);
 		at += length;
 	}
 	return advice;
 }
 
 /* A script in a subdirectory may import from the root of its project. Caller frees. */
-static char *search_above(const struct train *train, const char *module)
+static char *search_above(const struct provision_files *files, const char *module)
 {
 	static const char *const parents[] = { "..", "../.." };
-	const char *directory = train->program_inputs.directory;
+	const char *directory = files->inputs->directory;
 
 	for (size_t i = 0; i < ARRAY_SIZE(parents); i++) {
 		SCOPED_FREE char *root = path_resolve(directory, parents[i]);
@@ -160,10 +160,10 @@ static char *search_above(const struct train *train, const char *module)
 }
 
 /* Looks for a Python module that could not be imported, up to two levels away. Caller frees. */
-static char *search_module(const struct train *train, const char *line)
+static char *search_module(const struct provision_files *files, const char *line)
 {
 	const char *at = strstr(line, "No module named ");
-	SCOPED_FREE char *files = NULL, *pattern = NULL;
+	SCOPED_FREE char *names = NULL, *pattern = NULL;
 	char name[128], *advice = NULL;
 	glob_t found = { 0 };
 
@@ -172,42 +172,40 @@ static char *search_module(const struct train *train, const char *line)
 		return NULL;
 	for (char *dot; (dot = strchr(name, '.'));)
 		*dot = '/';
-	files = xasprintf("{,*/,*/*/}%s{.py,.*so,/__init__.py}", name);
-	pattern = program_inputs_pattern(&train->program_inputs, files);
+	names = xasprintf("{,*/,*/*/}%s{.py,.*so,/__init__.py}", name);
+	pattern = program_inputs_pattern(files->inputs, names);
 	glob(pattern, GLOB_BRACE, NULL, &found);
 	for (char **path = found.gl_pathv; !advice && path && *path; path++) {
 		size_t omitted =
 			path_has_suffix(*path, "/__init__.py") ? strlen("/__init__.py") : 0;
 
-		advice = advise(train, *path, strlen(*path) - omitted, false);
+		advice = advise(files, *path, strlen(*path) - omitted, false);
 	}
 	if (found.gl_pathc == 0)
-		advice = search_above(train, name);
+		advice = search_above(files, name);
 	globfree(&found);
 	return advice;
 }
 
-void train_unsent_explain(const struct train *train, struct summary *summary, struct error *room)
+void train_unsent_explain(struct error *why, const struct provision_files *files,
+			  const char *report)
 {
 	SCOPED_FREE char *text = NULL, *advice = NULL, *cause = NULL, *module = NULL;
+	enum error_kind kind = why->kind;
 	char *rest, *remedy;
 
-	if (summary->end != SUPERVISE_FAILED && summary->end != SUPERVISE_LOST)
+	if (!files->inputs)
 		return;
-	if (!train->files.inputs || !summary->why)
-		return;
-	rest = text =
-		xasprintf("%s\n%s", summary->why->text, summary->report ? summary->report : "");
+	rest = text = xasprintf("%s\n%s", why->text, report);
 	for (const char *line; !advice && (line = strsep(&rest, "\n"));)
-		if (!(advice = search_module(train, line)) && reports_missing(line))
-			advice = search_line(train, line);
+		if (!(advice = search_module(files, line)) && reports_missing(line))
+			advice = search_line(files, line);
 	if (!advice)
 		return;
-	cause = xstrdup(summary->why->text);
+	cause = xstrdup(why->text);
 	remedy = strstr(cause, "; install it for "); /* from dstrain/_connection.py */
-	if (remedy && (module = search_module(train, cause)))
+	if (remedy && (module = search_module(files, cause)))
 		*remedy = '\0';
-	error_set(room, "%.600s; %s", cause, advice);
-	room->kind = summary->why->kind;
-	summary->why = room;
+	error_set(why, "%.600s; %s", cause, advice);
+	why->kind = kind;
 }

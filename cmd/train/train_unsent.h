@@ -3,13 +3,13 @@
 #define DSTRAIN_CMD_TRAIN_TRAIN_UNSENT_H
 
 struct error;
-struct summary;
-struct train;
+struct opt_texts;
+struct provision_files;
 
-/* Logs those that the command names. Call it after train_directory_add. */
-void train_unsent_log(const struct train *train);
-/* If a failed program reported such a file as missing, adds that to the reason, which then is in
- * `room`. */
-void train_unsent_explain(const struct train *train, struct summary *summary, struct error *room);
+/* Logs the files that the command names. Call it after train_directory_add. */
+void train_unsent_log(const struct provision_files *files, const struct opt_texts *command);
+/* Appends advice to `why` if it, or the failed program's `report`, names such a file as missing. */
+void train_unsent_explain(struct error *why, const struct provision_files *files,
+			  const char *report);
 
 #endif
