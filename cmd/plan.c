@@ -16,7 +16,7 @@
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_load_model.h"
 #include "cmd/recipe/job_mesh.h"
-#include "cmd/train/train_memory.h"
+#include "cmd/train/inputs/train_memory.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"

@@ -7,7 +7,7 @@
 #include "cmd/cli/scores.h"
 #include "cmd/commands.h"
 #include "cmd/report/series.h"
-#include "cmd/train/changes.h"
+#include "cmd/train/elastic/changes.h"
 #include "cmd/train/summary.h"
 #include "cmd/unattended/recover.h"
 #include "lib/base/buf.h"

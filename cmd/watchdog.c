@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "cmd/commands.h"
-#include "cmd/train/detach.h"
+#include "cmd/train/attempt/detach.h"
 #include "lib/base/error.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"

@@ -8,7 +8,7 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
 #include "cmd/recipe/job_load.h"
-#include "cmd/train/train_environment.h"
+#include "cmd/train/inputs/train_environment.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"

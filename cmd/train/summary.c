@@ -9,7 +9,7 @@
 #include "cmd/cli/output.h"
 #include "cmd/cli/plan_label.h"
 #include "cmd/cli/scores.h"
-#include "cmd/train/changes.h"
+#include "cmd/train/elastic/changes.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"

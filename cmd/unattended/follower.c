@@ -5,7 +5,7 @@
 #include <signal.h>
 
 #include "cmd/cli/train_flags.h"
-#include "cmd/train/detach.h"
+#include "cmd/train/attempt/detach.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"

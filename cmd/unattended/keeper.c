@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "cmd/train/detach.h"
+#include "cmd/train/attempt/detach.h"
 #include "cmd/unattended/services.h"
 #include "cmd/unattended/store.h"
 #include "cmd/unattended/tunnel.h"

@@ -5,8 +5,8 @@
 
 #include "cmd/cli/network_flags.h"
 #include "cmd/cli/train_flags.h"
-#include "cmd/train/detach.h"
-#include "cmd/train/terms.h"
+#include "cmd/train/attempt/detach.h"
+#include "cmd/train/elastic/terms.h"
 #include "cmd/unattended/ending.h"
 #include "cmd/unattended/store.h"
 #include "cmd/unattended/visit.h"

@@ -6,7 +6,7 @@
 #include <pthread.h>
 
 #include "cmd/recipe/loaded_job.h"
-#include "cmd/train/train.h"
+#include "cmd/train/state/train.h"
 
 /* The caller sets the first block, which borrows, and zeroes the rest. */
 struct recruiter {

@@ -44,6 +44,11 @@ BEGIN {
 		"cmd/cli\n" \
 		"cmd/recipe\n" \
 		"cmd/planning\n" \
+		"cmd/train/state\n" \
+		"cmd/train/inputs\n" \
+		"cmd/train/plan\n" \
+		"cmd/train/attempt\n" \
+		"cmd/train/elastic\n" \
 		"cmd/train\n" \
 		"cmd/train/auto cmd/unattended\n" \
 		"cmd/check cmd/init cmd/internal cmd/plan cmd/queue cmd/report\n" \

@@ -3,7 +3,7 @@
 #define DSTRAIN_CMD_TRAIN_AUTO_STATE_H
 
 #include "cmd/train/auto/decisions.h"
-#include "cmd/train/train.h"
+#include "cmd/train/state/train.h"
 
 /* Zeroed is valid. */
 struct train_auto {

@@ -7,7 +7,7 @@
 #include "cmd/planning/workload.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/auto/state.h"
-#include "cmd/train/train_inputs.h"
+#include "cmd/train/inputs/train_inputs.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/links/segment_index.h"

@@ -6,9 +6,9 @@
 
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/train/attempt/command.h"
 #include "cmd/train/auto/state.h"
 #include "cmd/train/auto/train_fewer.h"
-#include "cmd/train/command.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"

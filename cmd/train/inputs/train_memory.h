@@ -1,0 +1,21 @@
+/* Refuses a job that does not fit in the memory of its hosts. */
+#ifndef DSTRAIN_CMD_TRAIN_INPUTS_TRAIN_MEMORY_H
+#define DSTRAIN_CMD_TRAIN_INPUTS_TRAIN_MEMORY_H
+
+#include <stddef.h>
+
+struct error;
+struct host_sessions;
+struct hosts;
+struct job_load;
+struct links;
+
+/* Checks the local hosts, once load->model_env is set. Logs a warning if they may be too small. */
+int train_memory_check(const struct job_load *load, const struct hosts *hosts, struct error *err);
+/* Likewise, for the hosts of a links file, with slots[links->hosts] ranks. */
+int train_memory_check_links(const struct job_load *load, const struct links *links,
+			     const size_t *slots, size_t world, struct error *err);
+/* Implements provision_files.admit; `arg` is the struct train. A dry run passes no sessions. */
+int train_memory_admit(void *arg, const struct host_sessions *sessions, struct error *err);
+
+#endif
