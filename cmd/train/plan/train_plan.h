@@ -10,8 +10,6 @@ struct links;
 struct plan;
 struct train;
 
-#define TRAIN_PLAN_AUTO "auto" /* kind in plan.json of a run with `--auto` */
-
 /* Selects the planner of the job. These three call its hooks of the same names. */
 int train_plan_open(struct train *train, struct error *err);
 int train_plan_prepare(struct train *train, struct error *err);

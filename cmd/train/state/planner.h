@@ -1,5 +1,5 @@
 /* The interface between a run and the way in which it gets its plan: fixed before each attempt
- * (train_plan.c), or chosen by the ranks as they train (auto/). */
+ * (plan/fixed.c), or chosen by the ranks as they train (auto/). */
 #ifndef DSTRAIN_CMD_TRAIN_STATE_PLANNER_H
 #define DSTRAIN_CMD_TRAIN_STATE_PLANNER_H
 
@@ -14,6 +14,8 @@ struct attempt;
 struct progress_env;
 struct settings;
 struct train;
+
+#define TRAIN_PLAN_AUTO "auto" /* kind in plan.json of a run with `--auto` */
 
 struct planner {
 	size_t state_size; /* of train_plan.state, which starts zeroed */
