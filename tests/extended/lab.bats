@@ -374,3 +374,17 @@ print(len(order) / count, min(times) * 1000, order == sorted(order))' "$3" "$4"
 	assert_failure 2
 	assert_equal "$(ip netns list | grep '^bad\.' || true)" ''
 }
+
+@test "racks and hosts may be named like keywords of ip and tc" {
+	for delay in 0ms 1ms; do
+		echo "{nic: 50mbit, uplink: 9mbit, delay: $delay, racks: {a: [up, dev], type: [root]}}" >words.yaml
+		lab up words.yaml
+		lab rate a.up 5mbit
+		lab rate root 5mbit
+		lab link dev down
+		lab --name words link dev up
+		run -0 lab_ssh words up hostname
+		assert_output up
+		lab down
+	done
+}

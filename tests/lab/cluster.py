@@ -188,15 +188,15 @@ class Cluster:
     def make_network(self):
         topology, hosts = self.topology, ["ctl", *self.topology.hosts]
         call("ip", "-batch", "-", text="".join(f"netns add {self.netns(host)}\n" for host in ["sw", *hosts]))
-        switch = [f"link add {bridge} up type bridge" for bridge in ["core", *topology.racks]]
+        switch = [f"link add name {bridge} up type bridge" for bridge in ["core", *topology.racks]]
         for rack, parent in topology.racks.items():
-            switch += [f"link add {rack}.up up master {rack} type veth peer name {rack}.down",
-                       f"link set {rack}.down up master {parent}"]
+            switch += [f"link add name {rack}.up up master {rack} type veth peer name {rack}.down",
+                       f"link set dev {rack}.down up master {parent}"]
         impaired = any(map(any, topology.impairments.values()))
         for host in hosts:
             bridge, namespace, number = topology.hosts.get(host, "core"), self.netns(host), self.number(host)
             switch += paths.cable(host, bridge, namespace, number) if impaired else [
-                f"link add {host} up master {bridge} type veth peer name eth0 address {paths.mac(number)} "
+                f"link add name {host} up master {bridge} type veth peer name eth0 address {paths.mac(number)} "
                 f"netns {namespace}"]
         call("ip", "-n", self.netns("sw"), "-batch", "-", text="\n".join(switch))
         if impaired:

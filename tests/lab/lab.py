@@ -87,7 +87,7 @@ def cmd_link(args):
     if len(ways) == 1:
         raise LabError(f"'{args.link}' is one direction; a link goes up or down as a whole")
     namespace, interface = lab.end(link, "down")
-    call("ip", "-n", namespace, "link", "set", interface, args.state)
+    call("ip", "-n", namespace, "link", "set", "dev", interface, args.state)
 
 
 def cmd_play(args):

@@ -30,9 +30,10 @@ def mac(number: int) -> str:
 def cable(host: str, bridge: str, namespace: str, number: int) -> list[str]:
     """Return the `ip` commands for a cable in two parts."""
     return [
-        f"link add {host} up master {bridge} type veth peer name {host}.n",
-        f"link set {host}.n up",
-        f"link add {host}.h up type veth peer name eth0 address {mac(number)} netns {namespace}",
+        f"link add name {host} up master {bridge} type veth peer name {host}.n",
+        f"link set dev {host}.n up",
+        f"link add name {host}.h up type veth peer name eth0 address {mac(number)} "
+        f"netns {namespace}",
     ]
 
 
@@ -101,7 +102,7 @@ def impair(call: Call, switch: str, paths: Paths, directory: pathlib.Path) -> bo
         if netem:
             commands += netem_commands(host, senders)
             continue
-        create = f"tuntap add {tap} mode tap vnet_hdr\nlink set {tap} up txqueuelen 16384"
+        create = f"tuntap add dev {tap} mode tap vnet_hdr\nlink set dev {tap} up txqueuelen 16384"
         call("ip", "-n", switch, "-batch", "-", text=create)
         commands += [f"qdisc replace dev {tap} root noqueue", f"qdisc add dev {tap} ingress"]
         commands += [redirect(near, tap, "ip"), redirect(tap, far)]

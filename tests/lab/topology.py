@@ -164,10 +164,10 @@ class Topology:
                 self.add(self.hosts, name, rack)
 
     def add(self, table, name, parent):
-        # With ".down" added a name must still fit the 15 characters of an interface.
+        # With ".down" added a name must still fit the 15 characters of an interface. Linux reserves "all" and "default".
         if not re.fullmatch(r"[a-z][a-z0-9-]{0,9}", str(name)):
             raise LabError(f"'{name}' is not a name (a-z, 0-9 and -, at most 10 characters)")
-        if name in self.hosts or name in self.racks or name in ("core", "ctl", "sw", "lo"):
+        if name in self.hosts or name in self.racks or name in ("core", "ctl", "sw", "lo", "all", "default"):
             raise LabError(f"the name '{name}' is taken")
         table[name] = parent
 
