@@ -24,7 +24,7 @@
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
 #include "runtime/sync/core/sync.h"
-#include "runtime/sync/regroup/ds_schedule.h"
+#include "runtime/sync/gossip/ds_schedule.h"
 
 enum { HOSTS_SHOWN = 64, CANDIDATES_SHOWN = 8 };
 enum { PHASES_SHOWN = 8, RANKS_SHOWN = 256 };

@@ -6,7 +6,7 @@
 #include "lib/plan/plan.h"
 #include "runtime/coll/coll.h"
 #include "runtime/sync/core/sync.h"
-#include "runtime/sync/regroup/ds_schedule.h"
+#include "runtime/sync/gossip/ds_schedule.h"
 
 enum { WORLD = 4 };
 

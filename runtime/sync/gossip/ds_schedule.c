@@ -1,5 +1,5 @@
 /* Schedules of ds_sync: the groups of each step. */
-#include "runtime/sync/regroup/ds_schedule.h"
+#include "runtime/sync/gossip/ds_schedule.h"
 
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
