@@ -20,24 +20,17 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/links/links.h"
 #include "lib/plan/pattern.h"
 #include "lib/plan/plan.h"
-#include "lib/system/clock.h"
 #include "runtime/device/cpu.h"
 #include "runtime/exchange/exchange.h"
 #include "runtime/exchange/offload.h"
 #include "runtime/sync/gossip/ds_schedule.h"
-#include "runtime/sync/regroup/ds_adapt.h"
 #include "runtime/sync/rounds/reference.h"
 #include "runtime/sync/rounds/streaming.h"
-#include "runtime/transport/transport.h"
 
 enum variant { STEP_THEN_AVERAGE, AVERAGE_THEN_STEP, OVERLAP };
-enum {
-	GROUP = 2,	  /* group id of all groups: a rank is in one at a time */
-	LEAST_WINDOW = 10 /* steps; fewer contain no group twice */
-};
+enum { GROUP = 2 }; /* group id of all groups: a rank is in one at a time */
 
 struct params {
 	int variant; /* enum variant */
@@ -78,21 +71,12 @@ struct state {
 	enum variant variant;
 	struct ds_schedule schedule;
 	struct references references; /* one for each phase */
-	struct ds_adapt *adapt;	      /* NULL: groups follow the schedule alone */
 	size_t blocks; /* averaged arrays: the weights, and the optimizer state if requested */
 	float *fused;  /* [blocks * count]; NULL: the weights are averaged where they are */
 };
 
-static size_t list_groups(void *memory, struct state_array *out)
-{
-	struct state *state = memory;
-
-	return state->adapt ? ds_adapt_state(state->adapt, &state->schedule.fixed, out) : 0;
-}
-
 static const struct sync_array arrays[] = {
 	{ SYNC_LIST(struct state, references, references_list) },
-	{ .list = list_groups },
 	{ 0 },
 };
 
@@ -145,26 +129,8 @@ static void ds_sync_follow_plan(const void *params, const struct plan *plan,
 		return;
 	streaming_specialise(&(struct streaming_params){ .islands = ISLANDS_PLANNED }, copy);
 	copy->init = islands_init;
-	copy->serve = NULL;
 	copy->weighs = copy->pools = true;
 	copy->follows = false;
-}
-
-/* Adapting needs links whose shared segments are known. */
-static int start_adapting(struct state *state, const struct params *given, struct error *err)
-{
-	struct ds_adapt_params params = { .every = given->replan,
-					  .bytes = (double)(state->blocks * state->env.count) *
-						   sizeof(float),
-					  .overlap = state->variant == OVERLAP };
-
-	if (given->replan == 0 || state->references.x || !state->schedule.planned ||
-	    !state->env.links || state->env.links->segment_count == 0)
-		return 0;
-	if (given->replan < LEAST_WINDOW)
-		return error_set(err, "sync.replan: must be 0 or at least %d steps", LEAST_WINDOW);
-	state->adapt = ds_adapt_new(&state->env, &params);
-	return 0;
 }
 
 /* Groups that never repeat have no reference for compression. */
@@ -197,22 +163,19 @@ static int ds_sync_init(void *memory, const void *params, const struct sync_env 
 		state->fused = sync_own(env, xaligned(state->blocks * env->count * sizeof(float)));
 	if (state->variant == OVERLAP && env->common) /* or first averages would need floats */
 		sync_allow_offload(env, true);
-	return start_adapting(state, given, err);
+	return 0;
 }
 
 /* This rank's group in a step. */
-static int group_at(struct state *state, size_t step, struct group *group, struct error *err)
+static struct group group_at(struct state *state, size_t step)
 {
 	const struct group *world = state->env.world;
-	const struct partition *partition;
+	const struct partition *partition = ds_schedule_at(&state->schedule, step);
+	struct group group = { .id = GROUP, .cost = world->cost };
 
-	if (state->adapt && ds_adapt_step(state->adapt, step, &state->schedule.fixed, err) < 0)
-		return -1;
-	partition = ds_schedule_at(&state->schedule, step);
-	*group = (struct group){ .id = GROUP, .cost = world->cost };
-	group->index = partition_group(partition, world->ranks[world->index], &group->ranks,
-				       &group->count);
-	return 0;
+	group.index =
+		partition_group(partition, world->ranks[world->index], &group.ranks, &group.count);
+	return group;
 }
 
 static void ds_sync_gather(struct state *state, const float *weight)
@@ -224,30 +187,20 @@ static void ds_sync_gather(struct state *state, const float *weight)
 		memcpy(state->fused + i * count, state->env.slots[i - 1], count * sizeof(float));
 }
 
-/* Optimizer state is copied next to the weights only for uncompressed averages. */
-static int mean_of_group(struct state *state, const struct group *group, size_t step, float *x,
-			 struct error *err)
+/* x[blocks * count] becomes the mean over this rank's group. Optimizer state is copied next to the
+ * weights only for uncompressed averages. */
+static int average_in_group(struct state *state, size_t step, float *x, struct error *err)
 {
 	const struct sync_env *env = &state->env;
 	size_t phases = (size_t)state->schedule.fixed.phases;
+	struct group group = group_at(state, step);
 
-	if (state->blocks > 1 || phases == 0)
-		return exchange_mean(env->exchange, group, step, 0, x, state->blocks * env->count,
-				     err);
-	return reference_average(&state->references, env, group, step % phases, step, x, err);
-}
-
-/* x[blocks * count] becomes the mean over this rank's group. */
-static int average_in_group(struct state *state, const struct group *group, size_t step, float *x,
-			    struct error *err)
-{
-	double begin = clock_now();
-
-	if (group->count > 1 && mean_of_group(state, group, step, x, err) < 0)
-		return -1;
-	if (!state->adapt)
+	if (group.count == 1)
 		return 0;
-	return ds_adapt_took(state->adapt, step, group->count > 1 ? clock_now() - begin : 0, err);
+	if (state->blocks > 1 || phases == 0)
+		return exchange_mean(env->exchange, &group, step, 0, x, state->blocks * env->count,
+				     err);
+	return reference_average(&state->references, env, &group, step % phases, step, x, err);
 }
 
 /* Keeps the change by a step's average, to be added to the change by its update. */
@@ -255,14 +208,11 @@ static int ds_sync_average(void *memory, size_t step, const float *weight, struc
 {
 	struct state *state = memory;
 	size_t count = state->env.count;
-	struct group group;
 
 	if (state->variant != OVERLAP)
 		return 0;
-	if (group_at(state, step, &group, err) < 0)
-		return -1;
 	ds_sync_gather(state, weight);
-	if (average_in_group(state, &group, step, state->fused, err) < 0)
+	if (average_in_group(state, step, state->fused, err) < 0)
 		return -1;
 	cpu_axpy(state->fused, -1, weight, count);
 	for (size_t i = 1; i < state->blocks; i++)
@@ -294,14 +244,11 @@ static int add_on_device(const struct state *state, size_t next, struct error *e
 static int average_now(struct state *state, size_t step, float *weight, struct error *err)
 {
 	size_t count = state->env.count;
-	struct group group;
 
-	if (group_at(state, step, &group, err) < 0)
-		return -1;
 	if (!state->fused)
-		return average_in_group(state, &group, step, weight, err);
+		return average_in_group(state, step, weight, err);
 	ds_sync_gather(state, weight);
-	if (average_in_group(state, &group, step, state->fused, err) < 0)
+	if (average_in_group(state, step, state->fused, err) < 0)
 		return -1;
 	memcpy(weight, state->fused, count * sizeof(float));
 	for (size_t i = 1; i < state->blocks; i++)
@@ -322,19 +269,10 @@ static int ds_sync_weights(void *memory, size_t step, float *weight, struct erro
 	return 0;
 }
 
-static void ds_sync_serve(void *memory, int peer, uint64_t tag, const void *bytes, size_t length)
-{
-	struct state *state = memory;
-
-	if (state->adapt)
-		ds_adapt_serve(state->adapt, peer, NET_TAG_UNSOLICITED | tag, bytes, length);
-}
-
 static void ds_sync_fini(void *memory)
 {
 	struct state *state = memory;
 
-	ds_adapt_free(state->adapt);
 	ds_schedule_release(&state->schedule);
 }
 
@@ -399,6 +337,5 @@ const struct sync_strategy sync_ds_sync = {
 	.init = ds_sync_init,
 	.average = ds_sync_average,
 	.weights = ds_sync_weights,
-	.serve = ds_sync_serve,
 	.fini = ds_sync_fini,
 };

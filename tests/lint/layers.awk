@@ -31,7 +31,7 @@ BEGIN {
 		"runtime/coll runtime/probe\n" \
 		"runtime/exchange\n" \
 		"runtime/sync/core\n" \
-		"runtime/sync/server runtime/sync/gossip runtime/sync/rounds runtime/sync/regroup\n" \
+		"runtime/sync/server runtime/sync/gossip runtime/sync/rounds\n" \
 		"runtime/sync\n" \
 		"runtime/job\n" \
 		"runtime/checkpoint runtime/infer\n" \
