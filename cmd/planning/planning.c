@@ -19,6 +19,7 @@
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_parallel.h"
+#include "runtime/job/job_plan.h"
 #include "runtime/job/job_read.h"
 #include "runtime/sync/auto.h"
 
@@ -30,16 +31,6 @@
 #define SCHEME_SEARCH_S 0.2
 
 enum { CANDIDATES_KEPT = 20 };
-
-/* Only a script knows its optimizer, and whether its gradients can be summed. */
-static void read_outline(const char *outline, struct plan_env *env)
-{
-	struct error ignored; /* the outline has been checked */
-	SCOPED_JSON struct json *json = json_parse(outline, strlen(outline), &ignored);
-
-	env->adam = json_size(json_get(json, "momentum")) == 0;
-	env->islands &= !json_get_text(json_get(json, "obstacles"), "gradients");
-}
 
 /* Adds the computation on this machine to the predictions. The plans are ranked before, so that
  * timing cannot change the result of a run on a given emulated network. */
@@ -252,7 +243,7 @@ int planning_choose(struct planning *out, struct plan *plan, struct workload *wo
 	if (!job_kind(&load->job)->model_is_known && env->bytes == 0)
 		return give_up(out, load, "the script has no DistributedDataParallel model");
 	if (load->outline)
-		read_outline(load->outline, env);
+		job_plan_outline(load->outline, env);
 	env->search_s = SEARCH_S;
 	env->assumes_links = true;
 	workload_add_faults(workload, env);

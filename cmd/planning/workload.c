@@ -10,6 +10,7 @@
 #include "runtime/backend/calibrate.h"
 #include "runtime/job/job_auto.h"
 #include "runtime/job/job_model.h"
+#include "runtime/job/job_plan.h"
 #include "runtime/job/job_private.h"
 
 struct workload workload_new(const struct workload_env *env)
@@ -24,33 +25,13 @@ struct workload workload_new(const struct workload_env *env)
 	};
 }
 
-/* Fills in the planner inputs that come from the job and its model. */
-static void read_plan_inputs(const struct job *job, const struct model *model, struct plan_env *env)
-{
-	const struct sync_strategy *strategy = job_strategy(job);
-	struct choice_env limits = { .world = env->world };
-
-	job_choice_model(job, model, &limits);
-	env->adam = limits.adam;
-	env->islands = true;
-	env->skewed = job->shard.kind != SHARD_IID;
-	env->equal_weights = limits.most <= CHOICE_QUANTISED || limits.excludes[CHOICE_WEIGHTS];
-	env->bytes = limits.bytes;
-	env->seed = job->params.seed;
-	env->scheme = job_scheme(job);
-	env->consensus_period = (int)job->plan.consensus_period;
-	env->bsp_overlap = plan_bsp_overlap(limits.bytes, limits.bucket_bytes);
-	if (strategy->planning.configure)
-		strategy->planning.configure(job->sync.params, env);
-}
-
 static void describe(struct workload *workload, const struct job *job, struct model *model)
 {
 	const struct job_load *load = workload->env.load;
 
 	workload->job = job;
 	workload->model = model = job_shared_part(job, model);
-	read_plan_inputs(job, model, &workload->plan);
+	job_plan_inputs(job, model, &workload->plan);
 	calibrate_buckets(&workload->plan, job, model);
 	job_choice_model(job, model, &workload->choice);
 	job_choice_factors(model, &workload->choice);
