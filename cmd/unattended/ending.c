@@ -174,14 +174,11 @@ static void localise_result(const struct ending *ending, struct json *result)
 /* Only this machine knows which of its files a script has missed. */
 static void explain_result(const struct train *train, struct json *result)
 {
-	struct error why, explained;
-	struct summary summary = { .end = SUPERVISE_FAILED,
-				   .why = &why,
-				   .report = json_get_text(result, "report") };
+	struct error why;
 
 	error_set(&why, "%s", json_get_text(result, "error"));
-	train_unsent_explain(train, &summary, &explained);
-	json_add_text(result, "error", summary.why->text);
+	train_unsent_explain(&why, &train->files, json_get_text(result, "report"));
+	json_add_text(result, "error", why.text);
 }
 
 /* Everything must be on this disk before the hosts' copies are removed. */
