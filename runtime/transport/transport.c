@@ -180,6 +180,12 @@ int net_streams(const struct net *net, int peer)
 	return net->transport->streams ? net->transport->streams(net->state, peer) : 1;
 }
 
+bool net_is_relayed(const struct net *net, int peer)
+{
+	net = resolve(net, &peer);
+	return net->env.peers[peer].was_relayed;
+}
+
 double net_timeout(const struct net *net)
 {
 	return whole(net)->env.timeout_s;

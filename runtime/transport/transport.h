@@ -43,6 +43,9 @@ int net_world(const struct net *net);
 const char *net_host(const struct net *net, int rank);
 int net_streams(const struct net *net, int peer); /* 1 .. NET_STREAMS_MAX, equal on both sides */
 double net_timeout(const struct net *net);	  /* maximum seconds of a wait */
+/* True if the peer's host was known to need the relay when the ranks started; equal on both sides.
+ */
+bool net_is_relayed(const struct net *net, int peer);
 /* Returns the bytes in flight to a peer that justify using one more connection. */
 size_t net_stream_bytes(const struct net *net);
 /* Limits the bytes that each connection may have in flight towards this rank. */
