@@ -350,7 +350,7 @@ void job_read(struct job *job, struct settings *given, struct settings *resolved
 	if (owner & (JOB_LAUNCH | JOB_COMMAND))
 		job_expand(given);
 	if (owner != JOB_LAUNCH)
-		sync_add_implied(given, problems);
+		sync_add_implied(given);
 	if (owner == JOB_BUILTIN)
 		method_defaults(given);
 	job->kind = kind;

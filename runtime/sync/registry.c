@@ -106,7 +106,7 @@ static void add_default_scheme(struct settings *given, const char *const *pair,
 	}
 }
 
-void sync_add_implied(struct settings *given, struct problems *problems)
+void sync_add_implied(struct settings *given)
 {
 	const struct sync_strategy *strategy;
 	const struct setting *named;
@@ -121,5 +121,5 @@ void sync_add_implied(struct settings *given, struct problems *problems)
 	if (strategy && strategy->compress)
 		add_default_scheme(given, strategy->compress, named->value_location);
 	if (strategy && strategy->planning.imply)
-		strategy->planning.imply(given, problems);
+		strategy->planning.imply(given);
 }

@@ -13,6 +13,6 @@ void sync_report_conflicts(const struct part *strategy, const struct settings *r
 			   struct problems *problems);
 /* Adds the missing keys that the named strategy implies. Its own scheme applies unless another is
  * named. */
-void sync_add_implied(struct settings *given, struct problems *problems);
+void sync_add_implied(struct settings *given);
 
 #endif

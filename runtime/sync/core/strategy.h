@@ -25,7 +25,6 @@ struct net;
 struct pattern;
 struct plan;
 struct plan_env;
-struct problems;
 struct score;
 struct settings;
 struct sync;
@@ -175,7 +174,7 @@ struct sync_planning {
 	 * Also has the ranks of `world`, `plan` and `seed`; `samples` is only NULL or not. */
 	void (*pattern)(const void *params, const struct sync_env *env, struct pattern *out);
 	/* Adds the keys that the user's keys imply, before they are read. */
-	void (*imply)(struct settings *given, struct problems *problems);
+	void (*imply)(struct settings *given);
 	/* Sets the `mode` and `memory` with which the aggregators of rounds are planned. */
 	void (*aggregation)(const void *params, struct aggregation_env *env);
 	struct sync_noise (*noise)(const void *params); /* set together with `published` */

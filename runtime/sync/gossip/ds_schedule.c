@@ -7,6 +7,7 @@
 #include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "lib/plan/plan.h"
+#include "lib/system/log.h"
 #include "runtime/sync/core/strategy.h"
 
 const char *const ds_schedule_names[] = { "planned", "radix", "random", "rotating", NULL };
@@ -57,7 +58,7 @@ static int given_radix(struct schedule *out, const struct group *world,
 	return 0;
 }
 
-void ds_schedule_imply(struct settings *given, struct problems *problems)
+void ds_schedule_imply(struct settings *given)
 {
 	const struct setting *group = settings_find(given, "sync.group");
 	bool named = settings_find(given, "sync.schedule") || settings_find(given, "sync.radix");
@@ -70,9 +71,9 @@ void ds_schedule_imply(struct settings *given, struct problems *problems)
 	    settings_find(given, "sync.bucket"))
 		return;
 	if (named)
-		problems_add(problems, group->place,
-			     "sync.group: not used by planned or radix groups; remove it, or set "
-			     "sync.schedule: rotating");
+		log_warn_lines("sync.group: not used by planned or radix groups; remove it, or set "
+			       "sync.schedule: rotating",
+			       LOG_ONCE);
 	else
 		settings_set(given, "sync.schedule", "rotating", group->place);
 }

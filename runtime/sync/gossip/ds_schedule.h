@@ -9,7 +9,6 @@
 #include "lib/plan/groups.h"
 
 struct error;
-struct problems;
 struct settings;
 struct sync_env;
 
@@ -35,8 +34,8 @@ struct ds_schedule {
 	uint64_t seed;
 };
 
-/* Makes sync.group select rotating groups. Reports a schedule that would ignore it. */
-void ds_schedule_imply(struct settings *given, struct problems *problems);
+/* Makes sync.group select rotating groups. Warns about a schedule that ignores it. */
+void ds_schedule_imply(struct settings *given);
 /* Returns false if a radix is set, because it overrides any plan. */
 bool ds_schedule_wants_plan(const struct ds_schedule_params *params);
 /* Fails if the groups do not fit the number of ranks, or if the schedule takes no radix. */

@@ -66,14 +66,16 @@ shows() { # REGEXP FLAGS...
 	shows '1 of 2 steps +ant dog \| bee elk \| cow fox \(crosses' --set 'sync.radix=[2, 3]'
 }
 
-@test "sync.group sets the size of the groups, or is refused" {
+@test "sync.group sets the size of the groups, unless the recipe names another schedule" {
 	prepare
 	shows 'steps +[a-z]+ [a-z]+ \| [a-z]+ [a-z]+ \| [a-z]+ [a-z]+ \(' --set sync.group=2
 	refute_output --partial 'ant bee cow |'
-	run -2 ./dstrain check r.yaml --set sync.group=2 --set sync.schedule=planned
-	assert_output --partial 'sync.group: not used by planned or radix groups'
+	run -0 ./dstrain run r.yaml "${network[@]}" --set sync.group=2 --set sync.schedule=planned
+	assert_output --partial 'ant bee cow |'
+	assert_equal "$(grep -c 'warning: sync.group: not used by planned or radix groups' <<<"$output")" 1
 	./dstrain check r.yaml --print >complete.yaml
-	./dstrain check complete.yaml
+	run -0 ./dstrain check complete.yaml
+	refute_output --partial sync.group
 }
 
 @test "--auto exchanges in rack order, and resumes with the result of bsp" {
