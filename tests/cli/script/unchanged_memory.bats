@@ -52,11 +52,12 @@ replay() { # ARGUMENT...
 	assert_true "$(printed run training) <= 6 && $(printed run evaluating) <= 6"
 }
 
-@test "streaming DiLoCo needs 16 bytes, and a model that the script saves comes home once" {
+@test "streaming DiLoCo needs 16 bytes, and writes the model file although the script saves its own" {
 	decide "0 $EXACT" "1 12 stream sync=diloco,sync.period=8,sync.fragments=8,sync.delay=1,$BITS"
 	replay float32 11 own.pt
 	assert_true "$(printed run training) <= 16 && $(printed run evaluating) <= 16"
-	assert_equal "$(find run -name model.safetensors -o -name 'step-*')" ""
+	same_weights own.pt run/checkpoints/step-11/model.safetensors
+	assert_equal "$(json 'it["checkpoint_step"]' <run/result.json)" 11
 }
 
 @test "streaming DiLoCo needs 16 bytes in an island too" {

@@ -26,7 +26,7 @@ from .average import Averages, is_finite
 from .exchange import Exchange
 from .fsdp import reshard
 from .loads import Loads
-from .memory import LARGE, split, spool
+from .memory import split, spool
 from .replica import Tensors
 from .status import Mode
 
@@ -83,7 +83,6 @@ class View:
         self._warn = Warnings()
         self._frozen: dict[int, Tensor] | None = None  # copies of a model that may have been freed
         self._closed = False
-        self._listed = self._saved = -1  # updates before the last state_dict(), and saving one
         self.updates = 0  # of the optimizers
         self.needs_equal = False  # the script relies on equal weights between evaluations too
         self.waited_s = 0.0  # for averages since the last step
@@ -97,13 +96,10 @@ class View:
         def saved(_: object) -> None:
             if self.updates in self._runs.get("copies", ()):
                 self.show()
-            self._saved = self._listed
 
         def listed(layer: Module) -> None:
             if layer in self._modules:
                 self._use("copies")
-            if layer is self._root():
-                self._listed = self.updates
 
         def copied(weight: Tensor) -> None:
             if id(weight) in ids:
@@ -356,14 +352,12 @@ class View:
             return fill(tensors) and not self._is_replaced()
 
     def _hand_over(self) -> None:
-        """Gives the final average to the worker, unless it is large and the script has saved it."""
+        """Gives the final average to the worker."""
         status, shapes = self._exchange.status, self.averages.shapes
         tensors = dict(self._frozen or self._tensors())
         tensors.update(enumerate(self.averages.means))
         status.nonfinite = next((i + 1 for i in sorted(tensors) if not is_finite(tensors[i])), 0)
-        is_large = sum(shape.numel() for shape in shapes) >= LARGE
-        is_saved = is_large and self._saved == self.updates and not status.is_stopping()
-        if os.environ["RANK"] == "0" and len(tensors) == len(shapes) and not is_saved:
+        if os.environ["RANK"] == "0" and len(tensors) == len(shapes):
             for weight in self._exchange.weights():
                 weight.grad = None  # frees as much memory as the copy takes
             for i, part in enumerate(split(self._exchange.final, shapes)):
