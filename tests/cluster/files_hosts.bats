@@ -16,6 +16,7 @@ setup_file() {
 	touch obsolete
 	run user run --hosts hosts.yaml --run-dir run -- /usr/bin/python3 train.py
 	assert_success
+	assert_output --partial "version of 'rows.txt', which lacks the changes of other hosts"
 	assert_equal "$(grep -h '^final' run/logs/rank-[12].log)" $'final 3\nfinal 3'
 	assert_equal "$(find run/outputs/ -path '*/old/*')" ''
 	assert [ -f run/outputs/new/2.pt ]

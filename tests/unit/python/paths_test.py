@@ -129,11 +129,13 @@ class PathsTest(unittest.TestCase):
         _paths.add(Inputs(self.work, [f"={self.top}/project", "."]))
         self.check_mapping(f"{self.top}/project")
 
-    def test_a_database_that_several_hosts_changed_is_refused(self):
+    def test_a_database_that_several_hosts_changed_opens_with_a_warning(self):
         _paths.add(hooks.Sharing())
         sqlite3.connect("rows.db").close()
-        with mock.patch.object(hooks, "conflicts", {f"{self.work}/rows.db": False}):
-            self.assertRaisesRegex(RuntimeError, "'rows.db'", sqlite3.connect, "rows.db")
+        warn = mock.Mock()
+        with mock.patch.multiple(hooks, conflicts={f"{self.work}/rows.db": False}, warn_once=warn):
+            sqlite3.connect("rows.db").close()
+        self.assertIn("'rows.db', which lacks the changes", warn.call_args.args[1])
 
     def test_sharing_maps_the_directories_of_other_hosts(self):
         _paths.add(hooks.Sharing())

@@ -19,7 +19,6 @@ from types import TracebackType
 
 from .. import _patch, _paths
 from .._connection import Warnings, warn
-from .versions import LOG
 
 PLACEHOLDER = "/proc/dstrain-remote/"  # followed by the name of an abstract socket
 VARIABLE = "DSTRAIN_DIRECTORIES"  # passes `roots` to child processes
@@ -111,13 +110,12 @@ def _inspect(path: str) -> str:
 
 def _read(path: str) -> str:
     if conflicts and (whole := os.path.abspath(path)) in conflicts:
-        advice = "let one rank write it, or give each rank its own file"
-        if (conflicts.get(whole) or edits.get(whole)) and not LOG.search(path):
-            raise RuntimeError(f"cannot read '{path}': ranks on several hosts wrote to it, and "
-                               f"this host's copy lacks the changes of the others; {advice}")
-        kind = os.path.dirname(whole) + "/*" + os.path.splitext(whole)[1]
-        warn_once(kind, f"reading this host's version of '{path}', which may differ from what "
-                  f"other hosts wrote under that name; {advice}")
+        problem = "may differ from what other hosts wrote under that name"
+        if conflicts.get(whole) or edits.get(whole):
+            problem = "lacks the changes of other hosts"
+        kind = f"{os.path.dirname(whole)}/*{os.path.splitext(whole)[1]} {problem}"
+        warn_once(kind, f"reading this host's version of '{path}', which {problem}; let one rank "
+                  "write it, or give each rank its own file")
     return _inspect(path)
 
 
