@@ -376,7 +376,7 @@ static const char *reason_to_search(struct choice_watch *watch, uint64_t step)
 	    (watch->samples == 1 && watch->searched_s[0] == 0 && watch->changes == 0))
 		return "";
 	if (watch->must_switch)
-		return "the script uses its weights in every step";
+		return "the script needs equal weights on all ranks";
 	if (loss_has_risen(watch))
 		return "the training loss has risen";
 	if (watch->links_changed)

@@ -16,14 +16,14 @@ from torch import Tensor
 from .._group.process_group import carries_between_hosts
 from .._patch import intercept
 from .._torch import private
+from .._torch.tensors import is_plain
 
 CHUNK = 1 << 22  # elements copied from a GPU at a time
 
 
 def fingerprint(tensor: Tensor, rank: int) -> tuple[int, ...]:
     """Returns a 128-bit hash. For a tensor whose bytes cannot be read, it differs on each rank."""
-    if (type(tensor) is not Tensor or tensor.layout != torch.strided or tensor.is_meta
-            or tensor.is_quantized):
+    if not is_plain(tensor):
         return rank, 0
     if not tensor.numel():
         return 0, 0

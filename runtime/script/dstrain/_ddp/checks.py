@@ -41,7 +41,6 @@ class Checks:
     def __init__(self) -> None:
         self.began = time.monotonic()
         self.averaged_s = 0.0  # time that the script has waited for averages
-        self.buffers: Digests | None = None  # the initial values of those that are not exchanged
         self._next = FIRST_CHECK
         self.compares_at = FIRST_CHECK
         self._keys: list[str] = []  # of the last comparison, in the store
@@ -103,12 +102,14 @@ class Checks:
         return (bool(owners) and not problem and all(map(self._keeps.get, owners))
                 and len(set(addresses)) == len(addresses))  # or a GPU would add a change twice
 
-    def local_steps(self, tensors: Tensors | None, steps: int) -> None:
-        if tensors and self.buffers and (name := first_difference(
-                self.buffers, tensors.digest_buffers(self.buffers["tensors"]))):
-            self._warn("buffers", f"buffer '{name}' changes during training, but this sync "
-                       "strategy averages only parameters and the running statistics of "
-                       "normalisation layers; each rank keeps its own value")
+    def buffers(self, changed: list[str], tensors: Tensors) -> None:
+        for name in changed:
+            if name not in tensors.statistics:
+                self._warn("buffers", f"buffer '{name}' changes during training, and each rank "
+                           "keeps its own value under this sync strategy; for DDP's broadcast, use "
+                           "--auto, or sync=bsp with compress.target=gradients if you compress")
+
+    def local_steps(self, steps: int) -> None:
         seconds, line = max(usage.frequent_waits(), default=(0.0, ""))
         if steps <= FIRST_CHECK or seconds <= WAIT_SHARE * (time.monotonic() - self.began):
             return

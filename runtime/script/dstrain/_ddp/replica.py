@@ -20,8 +20,9 @@ from .._group.backend import Group
 from .._group.usage import CONTINUES
 from .._patch import untraced
 from .._torch import private
-from .._torch.tensors import Digests, digests, real
+from .._torch.tensors import real
 from .._torch.weights import clean
+from .buffers import Buffers
 from .slices import Indexed, Slices
 
 JOINS = "the script uses DistributedDataParallel.join for uneven inputs"
@@ -70,6 +71,7 @@ class DdpReplica(Replica):
         self.ddp = cast(DistributedDataParallel, weakref.proxy(ddp))
         self.group = cast(Group, ddp.process_group)
         self._is_silenced = False
+        self._buffers = Buffers(ddp.module, self.ignored)  # as of the last known broadcast
 
     @property
     def module(self) -> Module:
@@ -84,6 +86,7 @@ class DdpReplica(Replica):
         if self.ddp._check_sync_bufs_pre_fwd() and not self.joins():
             self.ddp._sync_buffers()
             self.ddp.require_forward_param_sync = False
+            self._buffers = Buffers(self.module, self.ignored)
 
     def register(self, reduce: Callable[[Group, GradBucket], Future[Tensor]]) -> None:
         group = cast(Group, self.ddp.process_group)
@@ -95,10 +98,16 @@ class DdpReplica(Replica):
         self._is_silenced = self.ddp.broadcast_buffers
         self.ddp.broadcast_buffers = False
 
-    def resume_broadcasts(self) -> None:
+    def changed_buffers(self) -> list[str]:
+        """Returns the buffers that have changed while their broadcast was stopped."""
+        return list(self._buffers.changed(self.module)) if self._is_silenced else []
+
+    def resume_broadcasts(self, at_once: bool = False) -> None:
+        """Skips the next pass unless `at_once`, as on a rank that has just evaluated."""
         if self._is_silenced:
+            self._is_silenced = False
             self.ddp.broadcast_buffers = True
-            self.ddp.require_forward_param_sync = False  # as on a rank that has just evaluated
+            self.ddp.require_forward_param_sync = at_once
 
     def obstacles(self, optimizers: Iterable[Optimizer]) -> dict[str, str]:
         if problem := private.problem("exchange"):
@@ -151,17 +160,6 @@ class Tensors:
             self.ranks = replica.group.ranks
         dtype, *others = {tensor.dtype for _, tensor in self.named()}
         self.dtype = dtype if dtype in HALVES and not others else torch.float32  # of the model file
-
-    def other_buffers(self) -> set[str]:
-        """Returns the names of the saved floating-point buffers that are not exchanged."""
-        if self.is_sharded:
-            return set()
-        saved = self.module.state_dict().keys() - set(self.statistics)
-        return {name for name, buffer in self.module.named_buffers()
-                if name in saved and buffer.is_floating_point() and not buffer.is_sparse}
-
-    def digest_buffers(self, names: Container[str]) -> Digests:
-        return digests(item for item in self.module.named_buffers() if item[0] in names)
 
     def named(self) -> list[tuple[str, Tensor]]:
         """Looks buffers up by name, because modules may replace them."""

@@ -37,6 +37,7 @@ from .checks import Checks
 from .exchange import Exchange
 from .fsdp import Fsdp, Sharded, save_first_replica
 from .loaders import Loaders
+from .meeting import Meeting
 from .meter import Meter
 from .recovery import Recovery
 from .replica import JOINS, DdpReplica, Replica, Tensors
@@ -49,6 +50,8 @@ from .steps import Steps
 from .stop import Stop
 from .sums import Sums, share_states, states_differ
 from .view import View
+
+GPU_BUFFERS_EVERY = 16  # local steps between comparisons of the buffers on a GPU
 
 
 class Training:
@@ -78,6 +81,8 @@ class Training:
         self.shares: weakref.WeakKeyDictionary[Module, Shares] = weakref.WeakKeyDictionary()
         self.duplicates = Duplicates()
         self.recovery = Recovery() if CONTINUES else None
+        self.buffer_meeting: Meeting | None = None  # at which --auto resumes DDP's broadcasts
+        self.buffers_step = 0  # after which they were last compared
         self.stop: Stop | None = None
         self.steps = Steps()
         self.meter = Meter()
@@ -212,6 +217,22 @@ class Training:
             self.view.begin_step()
         if self.view and not steps.backwards:
             self.view.follow_load()
+            self._follow_buffers(self.view)
+
+    def _changed_buffers(self) -> list[str]:
+        return [name for replica in self.ddp.values() for name in replica.changed_buffers()]
+
+    def _follow_buffers(self, view: View) -> None:
+        """Precedes a pass. Once a buffer has changed on any rank, all return to DDP's broadcast."""
+        if not self.buffer_meeting or self.buffers_step == self.steps.count:
+            return
+        self.buffers_step = self.steps.count
+        # Local steps do not otherwise wait for a GPU.
+        compares = self._sums() or not view.on_gpu or self.steps.count % GPU_BUFFERS_EVERY == 1
+        if self.buffer_meeting.is_due(compares and bool(self._changed_buffers())):
+            view.needs_equal = True
+            for replica in self.ddp.values():
+                replica.resume_broadcasts(at_once=True)
 
     def _add_replica(self, replica: Replica) -> None:
         if isinstance(replica, DdpReplica):
@@ -329,8 +350,9 @@ class Training:
             self._take_over(replica, tensors)
             self._disable_momentum()
             if not self.mode & Mode.REPLICATED:
-                self.checks.buffers = tensors.digest_buffers(tensors.other_buffers())
                 self.view = View(self.exchange, tensors, self._in_step)
+        if self.view and self.mode & Mode.ADAPTS:
+            self.buffer_meeting = Meeting(process_group.mail(), process_group.store(), "buffers")
         self.link.send(Initial())
         if self.exchange:
             self.exchange.begin_step()
@@ -479,8 +501,13 @@ class Training:
             for replica in self.fsdp.models.values():
                 replica.advise(steps)
         if self.checks.are_due(steps) and self.exchange and self.view:
-            self.checks.local_steps(self.exchange.tensors, steps)
+            self._check_local_steps(self.exchange.tensors)
             self.checks.averages(self.view.line, steps)
+
+    def _check_local_steps(self, tensors: Tensors | None) -> None:
+        if tensors and not self.buffer_meeting:
+            self.checks.buffers(self._changed_buffers(), tensors)
+        self.checks.local_steps(self.steps.count)
 
     # Unequal batches, and lost ranks.
 
@@ -518,7 +545,7 @@ class Training:
             warn(problem)
         if self.exchange and self.view:
             self.view.leave()
-            self.checks.local_steps(self.exchange.tensors, self.steps.count)
+            self._check_local_steps(self.exchange.tensors)
         if self.exchange and self.steps.is_open and not self.exchange.status.is_stopping():
             self._end_step(last=True)
         problem = usage.refused  # the script has caught the exception

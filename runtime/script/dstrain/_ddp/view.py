@@ -60,7 +60,7 @@ class View:
     def __init__(self, exchange: Exchange, tensors: Tensors, in_step: Callable[[], bool]) -> None:
         self._exchange = exchange
         self._in_step = in_step
-        self._on_gpu = tensors.on_gpu
+        self.on_gpu = tensors.on_gpu
         self._root = weakref.ref(tensors.module)
         self._weights = [weakref.ref(weight) for _, weight in tensors.weights]
         self._statistics = [(weakref.ref(tensors.module.get_submodule(layer)), name)
@@ -204,7 +204,7 @@ class View:
 
     def _settle(self) -> None:
         """Copies the running statistics for _read, because forward passes are not fenced."""
-        if not self._on_gpu:
+        if not self.on_gpu:
             return
         parts = [tensor.flatten() for _, tensor in self._tensors(len(self._statistics))
                  if tensor.is_cuda]

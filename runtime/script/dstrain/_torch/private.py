@@ -83,6 +83,7 @@ FEATURES = {
     "ddp": Feature("follow the steps of DistributedDataParallel", "torch", [
         Row(DDP, "_check_sync_bufs_pre_fwd _sync_buffers"),
         Row(f"{DDP}()", "_join_config parameters_to_ignore require_forward_param_sync"),
+        Row("torch.nn:Module()", "_buffers _non_persistent_buffers_set"),
         Row("torch.autograd:Variable", "_execution_engine"),
     ]),
     "exchange": Feature("check the options of DistributedDataParallel", "torch", [

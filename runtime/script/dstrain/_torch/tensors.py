@@ -36,6 +36,12 @@ def real(tensor: Tensor) -> Tensor:
     return torch.view_as_real(tensor) if tensor.is_complex() else tensor
 
 
+def is_plain(tensor: Tensor) -> bool:
+    """Returns whether a tensor is an ordinary array, whose elements can be read."""
+    return (type(tensor) is Tensor and tensor.layout == torch.strided
+            and not (tensor.is_meta or tensor.is_quantized))
+
+
 def pin(tensor: Tensor, device: torch.device | None, owner: object) -> None:
     """Page-locks a CPU tensor for faster copies to and from a GPU, until `owner` is freed. The
     driver may refuse."""

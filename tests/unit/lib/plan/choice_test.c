@@ -671,7 +671,7 @@ static void a_script_that_needs_equal_weights_leaves_the_relaxed_levels(void **s
 	assert_true(run.current.level > CHOICE_QUANTISED);
 	choice_watch_ranks(run.watch, &(struct choice_ranks){ .needs_equal = true });
 	train(&run, 2);
-	assert_non_null(strstr(run.current.why, "uses its weights in every step"));
+	assert_non_null(strstr(run.current.why, "needs equal weights"));
 	train(&run, 100);
 	assert_int_equal(run.current.level, CHOICE_QUANTISED);
 	run_end(&run);
