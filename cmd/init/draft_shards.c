@@ -15,9 +15,7 @@
 #include "lib/system/file.h"
 #include "lib/system/folder.h"
 
-static const struct file_pattern_rules rules = { .folders = true,
-						 .natural = true,
-						 .guess_splits = true };
+static const struct file_pattern_rules rules = { .folders = true, .natural = true };
 
 static size_t common_prefix(const char *const *paths, size_t count)
 {

@@ -131,17 +131,21 @@ static int census_summarise(struct json *reply, const struct job *job,
 	return census_check_size(summary, "training", least, err);
 }
 
-/* Makes the job read the files that its patterns match here. Sets *out even after a failure. */
-static int census_find_files(struct json **out, struct census_inputs *inputs, struct job *job,
+/* Makes the job read the files that its patterns match here. Lists them in `reply`. */
+static int census_find_files(struct json *reply, struct census_inputs *inputs, struct job *job,
 			     const struct json *earlier, struct error *err)
 {
 	struct census_files files = { .list = json_array_new(),
 				      .earlier = earlier,
 				      .rules = file_pattern_rules(job),
 				      .err = err };
+	SCOPED_BUF struct buf warnings = { 0 };
 
+	files.rules.warnings = &warnings;
 	job_rows(job, census_find_row, &files);
-	*out = files.list;
+	json_add(reply, "files", files.list);
+	if (warnings.length)
+		json_add_bool(reply, "mixes_splits", true);
 	return files.status < 0 ? -1 : census_use_files(inputs, job, files.list, err);
 }
 
@@ -165,11 +169,11 @@ int census_check_table(struct job *job, struct error *err)
 	struct table_join join = { .alone = true };
 	SCOPED(dataset_release) struct dataset train = { 0 }, test = { 0 };
 	SCOPED(census_inputs_release) struct census_inputs inputs = { 0 };
-	SCOPED_JSON struct json *files = NULL, *schema = NULL;
+	SCOPED_JSON struct json *reply = json_object_new(), *schema = NULL;
 	int status = -1;
 
 	stored_of(&job->data)->agreed = true;
-	if (census_find_files(&files, &inputs, job, NULL, err) == 0 &&
+	if (census_find_files(reply, &inputs, job, NULL, err) == 0 &&
 	    census_join(&join, job, NULL, err) == 0 && census_own_schema(&schema, job, err) == 0) {
 		stored_of(&job->data)->schema = schema;
 		status = dataset_load_uncached(&job->data, job->params.seed, &train, &test, err);
@@ -189,9 +193,7 @@ static int census_answer(struct json *reply, struct job *job, struct table_join 
 			 const struct json *request, const char *known, struct error *err)
 {
 	SCOPED(census_inputs_release) struct census_inputs inputs = { 0 };
-	struct json *files;
 	size_t least;
-	int status;
 
 	if (!json_get_text(request, "recipe"))
 		return error_set(err, "invalid request (protocol error)");
@@ -200,9 +202,7 @@ static int census_answer(struct json *reply, struct job *job, struct table_join 
 		return -1;
 	if (!job_data_on_hosts(job))
 		return error_set(err, "invalid request (protocol error)");
-	status = census_find_files(&files, &inputs, job, json_get(request, "files"), err);
-	json_add(reply, "files", files);
-	if (status < 0)
+	if (census_find_files(reply, &inputs, job, json_get(request, "files"), err) < 0)
 		return -1;
 	stored_of(&job->data)->schema = json_get(request, "schema");
 	stored_of(&job->data)->agreed = true;

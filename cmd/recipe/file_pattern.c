@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cmd/recipe/shard_files.h"
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
@@ -16,7 +17,6 @@
 #include "runtime/job/job.h"
 
 enum { NATURAL_VERSION = 4 }; /* first data.version with natural order */
-enum { GUESS_VERSION = 6 };   /* first in which hosts guess the splits of a folder */
 
 bool file_pattern_is(const char *path)
 {
@@ -36,7 +36,6 @@ struct file_pattern_rules file_pattern_rules(const struct job *job)
 
 	if (version)
 		rules.natural = number >= NATURAL_VERSION;
-	rules.guess_splits = !job_data_on_hosts(job) || number >= GUESS_VERSION;
 	return rules;
 }
 
@@ -44,14 +43,17 @@ static int add_path(struct opt_texts *out, const char *path, const struct file_p
 		    struct error *err)
 {
 	SCOPED(folder_release) struct folder shards = { 0 };
+	struct error guess;
 
 	if (!rules->folders || !folder_is(path)) {
 		opt_texts_add(out, path);
 		return 0;
 	}
 	if (shard_files_list(&shards, path, err) < 0 ||
-	    shard_files_check_split(&shards, rules->guess_splits, err) < 0)
+	    shard_files_check_split(&shards, !rules->warnings, err) < 0)
 		return -1;
+	if (rules->warnings && shard_files_check_split(&shards, true, &guess) < 0)
+		buf_addf(rules->warnings, "reading all of '%s', although %s\n", path, guess.text);
 	for (size_t i = 0; i < shards.count; i++)
 		opt_texts_add(out, shards.paths[i]);
 	return 0;

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+struct buf;
 struct error;
 struct job;
 struct opt_texts;
@@ -13,10 +14,11 @@ struct file_pattern_rules {
 	const char *recipe; /* relative names are also tried in its directory; may be NULL */
 	bool folders;	    /* a folder stands for its shards */
 	bool natural;	    /* natural order, without auxiliary files; otherwise as in a shell */
-	bool guess_splits;  /* checks a folder with split_names_guess, not split_names_find */
+	/* Gets a line for each folder whose names only suggest several splits. NULL: that fails. */
+	struct buf *warnings;
 };
 
-/* Returns the rules for the data files of a job, without `recipe`. */
+/* Returns the rules for the data files of a job, without `recipe` and `warnings`. */
 struct file_pattern_rules file_pattern_rules(const struct job *job);
 /* Replaces each pattern and folder with its files. A name that is a file or matches nothing is
  * kept. On failure, `paths` is unchanged. */

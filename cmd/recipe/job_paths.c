@@ -9,6 +9,7 @@
 #include "cmd/recipe/loaded_job.h"
 #include "cmd/recipe/shard_files.h"
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
@@ -45,15 +46,18 @@ static int expand_row(struct job_load *load, struct setting *setting, struct opt
 {
 	struct file_pattern_rules rules =
 		is_data ? file_pattern_rules(&load->job) : (struct file_pattern_rules){ 0 };
+	SCOPED_BUF struct buf warnings = { 0 };
 	bool changes = false;
 	struct error err;
 
 	rules.recipe = setting->value_location.file;
+	rules.warnings = &warnings;
 	if (file_pattern_expand(paths, &rules, &err) < 0) {
 		problems_add(&load->problems, setting->value_location, "%s: %s", setting->key,
 			     err.text);
 		return -1;
 	}
+	log_warn_lines(warnings.data, LOG_ONCE);
 	for (size_t i = 0; i < paths->count; i++)
 		changes = changes || i >= setting->count ||
 			  strcmp(paths->values[i], setting->values[i]) != 0;

@@ -204,9 +204,10 @@ int shard_files_check_split(const struct folder *shards, bool guess, struct erro
 	if (!train || !other)
 		return 0;
 	return error_set(err,
-			 "'%s' and '%s' belong to different splits; select one with a subfolder or "
+			 "'%s' and '%s' %s to different splits; select one with a subfolder or "
 			 "a pattern, or all files with '%.*s*'",
-			 train, other, (int)shards->root_length, train);
+			 train, other, guess ? "may belong" : "belong", (int)shards->root_length,
+			 train);
 }
 
 void shard_files_warn_partitions(char *const *paths, size_t count)

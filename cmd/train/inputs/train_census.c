@@ -265,6 +265,10 @@ static int enter_host(struct train *train, const char *name, const struct json *
 			"%llu warning%s about the data, which may quote rows; to "
 			"read them, run `dstrain check RECIPE --set data.where=here` there",
 			notes, notes == 1 ? "" : "s");
+	if (json_get(reply, "mixes_splits"))
+		host_warnings_add(warnings, name,
+				  "reading a whole folder, although its files may belong to "
+				  "different splits; select the files with a pattern");
 	warn_about_files(name, json_get(reply, "files"), warnings);
 	hosts = json_get(census, "hosts") ? json_clone(json_get(census, "hosts"))
 					  : json_object_new();

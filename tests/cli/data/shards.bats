@@ -118,15 +118,15 @@ print(*(os.path.relpath(f["path"]) for f in json.load(sys.stdin)["history"][0]["
 	done
 }
 
-@test "a test file with an irregular name does not train, and init lists the files that do" {
+@test "init holds out a test file with an irregular name, and a recipe that trains on it warns" {
 	shard d/train_a81f.csv 1
 	shard d/test_c07e.csv 2
 	run -0 ./dstrain init d -o -
 	assert_line 'training data: d/train_a81f.csv'
 	assert_line --partial 'evaluation data: d/test_c07e.csv (held out'
 	recipe d
-	run -2 ./dstrain check recipe.yaml
-	assert_output --partial "'d/train_a81f.csv' and 'd/test_c07e.csv' belong to different splits"
+	run -0 ./dstrain check recipe.yaml
+	assert_output --partial "'d/train_a81f.csv' and 'd/test_c07e.csv' may belong to different splits"
 	sed -i 's/,[a-z]*$//' d/test_c07e.csv
 	run -0 ./dstrain init d
 	assert_line --partial 'not using the test file'
@@ -140,13 +140,12 @@ print(*(os.path.relpath(f["path"]) for f in json.load(sys.stdin)["history"][0]["
 	assert_equal "$(./dstrain init e --json | json 'it["train"][10]')" e/blood_test.csv
 }
 
-@test "hosts keep reading the whole folder for an earlier data version" {
+@test "hosts read all of a folder with irregular names, and warn" {
 	shard d/train_a81f.csv 1
 	shard d/test_c07e.csv 2
 	recipe d
-	run ! ./dstrain run recipe.yaml --set data.where=hosts --set data.label=label
-	assert_output --partial 'belong to different splits'
-	./dstrain run recipe.yaml --set data.where=hosts --set data.label=label --set data.version=5 --run-dir run
+	run -0 ./dstrain run recipe.yaml --set data.where=hosts --set data.label=label --run-dir run
+	assert_output --partial 'may belong to different splits'
 	run -0 ./dstrain resume run --set train.steps=3
 	assert_output --partial '40 training'
 }
