@@ -71,9 +71,8 @@ assert_no_password() { # in the output, the stored lock, the logs, or on a host
 	export PIP_INDEX_URL=http://$INDEX/newer
 	sed -i '/^  h1/s/env: {/&UV_TORCH_BACKEND: cpu, /; /^  h2/s/env: {/&UV_TORCH_BACKEND: cu126, /' hosts.yaml
 	echo torch==2.2 >program/requirements.txt
-	run -1 launch -- torch
+	run -0 launch -- torch
 	assert_output --partial "require 'torch==2.0'"
-	refute_output --regexp 'fetched|building'
 	echo torch >program/requirements.txt
 	rm -r run
 	run -0 user run --hosts hosts.yaml --run-dir run --set model.directory=program --ranks 1..2 -- \

@@ -340,8 +340,25 @@ def settle(request: dict[str, Any], record: dict[str, Any]) -> dict[str, Any]:
         record["uv"] = require_uv()
         add_lock(record, program)
     if record.get("is_new") and record["has_variants"] and "variant" in request["needs"]:
-        return {**fit_to_hosts(record, program, request["variants"]), "is_new": False}
+        try:
+            record = fit_to_hosts(record, program, request["variants"])
+        except tools.Failure as error:
+            tools.emit("warning", f"some hosts may be unable to use their GPUs: {error}")
+        return {**record, "is_new": False}
     return record
+
+
+def choose_lock(record: dict[str, Any], variant: str) -> str:
+    """Keeps the locked version of PyTorch, even if it has no build for such a host."""
+    try:
+        if lock := variants.lock_for(record, variant):
+            return str(lock)
+        _, version = variants.find_remedy(record, [variant])
+        reason = (f"the locked version has none for their GPUs; require 'torch=={version}' and "
+                  f"resume with --allow-changes, or {variants.CHOOSE}")
+    except tools.Failure as error:
+        reason = str(error)
+    return str(variants.default_lock(record, variant, reason))
 
 
 def supply(request: dict[str, Any], record: dict[str, Any]) -> dict[str, Any]:
@@ -358,11 +375,7 @@ def supply(request: dict[str, Any], record: dict[str, Any]) -> dict[str, Any]:
     if record["has_variants"] and needs.get("variant"):
         stored = state and state / f"pylock.{needs['variant'].replace('.', '_')}.toml"
         known = sources.read(stored) if stored else ""
-        reply["lock"] = known or variants.lock_for(record, needs["variant"])
-        if not reply["lock"]:
-            problem, version = variants.find_remedy(record, [needs["variant"]])
-            raise tools.Failure(f"{problem}, and the run keeps its lock; require 'torch=={version}'"
-                                f" and resume with --allow-changes, or {variants.CHOOSE}")
+        reply["lock"] = known or choose_lock(record, needs["variant"])
         if stored and not known:
             with tools.locked(state / "lock"):
                 replace(stored, reply["lock"])

@@ -116,6 +116,12 @@ def derive(record: dict[str, Any], variant: str) -> str:
     return pylock.compose(sorted(kept + added, key=lambda package: package.name))
 
 
+def default_lock(record: dict[str, Any], variant: str, reason: object) -> str:
+    """Every build runs on a CPU, and the script may need no GPU."""
+    tools.emit("warning", f"using the default build of PyTorch for '{variant}' hosts: {reason}")
+    return str(record["lock"])
+
+
 def lock_for(record: dict[str, Any], variant: str) -> str:
     """Returns "" if the locked version has no build for such a host."""
     if suits(record["lock"], variant):
@@ -129,8 +135,7 @@ def lock_for(record: dict[str, Any], variant: str) -> str:
         if variant.startswith(DETECTED) and RUNTIME in record["lock"]:  # it is known not to work
             raise tools.Failure(f"{error}; the default build does not suit '{variant}' hosts, so "
                                 f"require another version, or {CHOOSE}") from None
-        tools.emit("warning", f"using the default build of PyTorch for '{variant}' hosts: {error}")
-        return str(record["lock"])
+        return default_lock(record, variant, error)
 
 
 def find_problem(record: dict[str, Any], needed: list[str]) -> str:

@@ -207,7 +207,7 @@ environments() {
 	DRIVER="580.1 8.6" run -1 ./dstrain resume run
 	assert_equal "$(last_lines)" "torch 2.1 addon 1.0"
 	DRIVER="580.1 7.0" run -1 ./dstrain resume run
-	assert_output --partial "the run keeps its lock; require 'torch==2.0' and resume with --allow-changes"
+	assert_output --partial "has none for their GPUs; require 'torch==2.0' and resume with --allow-changes"
 	DRIVER="580.1 7.0" run -1 ./dstrain resume run --allow-changes
 	assert_equal "$(last_lines)" "torch 2.0+cu126 addon 1.0"
 	requests=$(wc -l <"$BATS_FILE_TMPDIR/index.log")
@@ -215,21 +215,21 @@ environments() {
 	assert_equal "$(wc -l <"$BATS_FILE_TMPDIR/index.log")" "$requests"
 }
 
-@test "a build of PyTorch that cannot use the GPU is not installed, and the error names the pin" {
+@test "without a build of PyTorch for the GPU, the script runs, and a warning names the pin" {
 	mock_gpus
 	export PIP_INDEX_URL=http://$INDEX/newer DRIVER="570.86 8.6"
 	echo torch==2.2 >program/requirements.txt
-	run -1 launch -- true
+	run -0 launch --hosts local -- torch
+	assert_equal "$(last_lines)" "torch 2.2"
 	assert_output --partial "PyTorch 2.2 has no build for 'nvidia-570.86' hosts; require 'torch==2.1'"
 	echo torch >program/requirements.txt
 	uv pip compile -q --default-index "$PIP_INDEX_URL" program/requirements.txt -o pylock.toml
-	run -1 launch --set environment=pylock.toml -- true
+	run -0 launch --set environment=pylock.toml -- true
 	assert_output --partial "pylock.toml' requires it; require 'torch==2.1'"
-	DRIVER='' AMD=gfx900 run -1 launch -- true
+	DRIVER='' AMD=gfx900 run -0 launch -- true
 	assert_output --partial "no build for 'amd-gfx900' hosts, and no version suits all hosts"
-	DRIVER="550.1 8.6" OFFLINE=1 run -1 launch -- true
+	DRIVER="550.1 8.6" OFFLINE=1 run -0 launch -- true
 	assert_output --partial "Failed to fetch; the default build does not suit 'nvidia-550.1' hosts"
-	assert_equal "$(environments)" 0
 	DRIVER='' OFFLINE=1 run -0 launch -- true
 	assert_output --partial "using the default build of PyTorch for 'cpu' hosts"
 }
