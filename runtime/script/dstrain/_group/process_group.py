@@ -30,7 +30,7 @@ from torch.distributed import distributed_c10d as c10d
 
 from .._files import hooks
 from .._files.sharing import Files
-from .._patch import intercept, replace_aliases
+from .._patch import intercept, replace_aliases, when_imported
 from .._torch import private
 from . import work
 from .backend import Group
@@ -294,6 +294,24 @@ def _split(call: Callable[..., dist.ProcessGroup], parent_pg: dist.ProcessGroup 
     return next((group for group in groups if isinstance(group, Group)), outside)
 
 
+def _allow_cpu(group: object) -> None:
+    """All groups carry CPU tensors, although `_describe` hides that for the backend "nccl"."""
+    group = group or dist.group.WORLD
+    if isinstance(group, Group) and "cpu" not in group.device_types:
+        group.device_types.insert(0, "cpu")
+
+
+def _monitored_barrier(call: Callable[..., None], group: dist.ProcessGroup | None = None,
+                       *args: Any, **options: Any) -> None:
+    _allow_cpu(group)
+    call(group, *args, **options)
+
+
+def _async_save(call: Callable[..., object], /, *args: Any, **options: Any) -> object:
+    _allow_cpu(options.get("process_group"))
+    return call(*args, **options)
+
+
 def _install() -> None:
     private.require("group")
     if hasattr(dist.Backend, "DSTRAIN"):
@@ -307,10 +325,13 @@ def _install() -> None:
     handlers: dict[str, Callable[..., object]] = {
         "destroy_process_group": _destroy, "_abort_process_group": _abort,
         "_set_pg_timeout": _set_timeout, "split_group": _split,
+        "monitored_barrier": _monitored_barrier,
         "_get_split_source": lambda *_: None,  # communicators do not derive from each other
     }
     replace_aliases([intercept((c10d, name), handler, aliases=False)
                      for name, handler in handlers.items() if hasattr(c10d, name)])
+    when_imported("torch.distributed.checkpoint.state_dict_saver", lambda saver: (
+        hasattr(saver, "async_save") and intercept((saver, "async_save"), _async_save)))
     warnings.filterwarnings("ignore", r"barrier\(\): using the device under current context")
 
 
