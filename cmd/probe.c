@@ -22,7 +22,7 @@
 #include "lib/base/shell.h"
 #include "lib/base/units.h"
 #include "lib/config/opt.h"
-#include "lib/links/racks.h"
+#include "lib/links/host_tree.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
@@ -228,7 +228,7 @@ static void print_map(const struct links *links, const struct flags *common)
 	SCOPED(links_release) struct links sorted = { 0 };
 	SCOPED_BUF struct buf map = { 0 };
 
-	racks_sort_links(&sorted, links);
+	host_tree_sort_links(&sorted, links);
 	heat_map_print(&sorted, terminal_width(STDOUT_FILENO), style.bold[0], &map);
 	terminal_write_trusted(STDOUT_FILENO, buf_text(&map));
 	printf("\n");

@@ -10,9 +10,9 @@
 #include "lib/base/table.h"
 #include "lib/base/units.h"
 #include "lib/links/host_classes.h"
+#include "lib/links/host_tree.h"
 #include "lib/links/links.h"
 #include "lib/links/rack_names.h"
-#include "lib/links/racks.h"
 #include "lib/links/segment_index.h"
 #include "lib/plan/pattern.h"
 
@@ -21,12 +21,11 @@ enum {
 	NAME_LENGTH = 26,  /* longer names lose their middle */
 	GROUP_LENGTH = 28, /* a list of names ends once it is this long */
 	ROW_LENGTH = 56,   /* likewise, a list of groups */
-	RACK_ROWS = 6,
+	TREE_ROWS = 10,
 	PATTERN_ROWS = 8,
 	NAMED = 3, /* racks or hosts behind the bottleneck */
 };
 
-static const double CLEARLY = 1.5; /* rates that differ by less count as equal */
 static const double LONG_RTT_S = 10e-3;
 
 /* The extremes over the pairs of some hosts. The rates are NAN if none is known. */
@@ -41,9 +40,12 @@ struct drawing {
 	const struct links *links;
 	struct segment_index index;
 	double *rates;
-	struct racks racks; /* of the hosts */
+	struct host_tree tree;
 	struct extremes all;
-	bool between_racks; /* the location of the bottleneck */
+	/* The bottleneck consists of the pairs below `slow_rate`, or of the segments that leave
+	 * each host less than `slow_share`. Both are 0 if groups cannot avoid it. */
+	double slow_rate, slow_share;
+	int rows, drawn; /* rows of the tree so far, and the hosts in them */
 	struct table table;
 };
 
@@ -78,7 +80,7 @@ static struct extremes extremes_of(const struct drawing *d, const int *members, 
 
 static bool is_uneven(const struct extremes *pairs)
 {
-	return pairs->fastest > CLEARLY * pairs->slowest;
+	return pairs->fastest > HOST_TREE_EQUAL * pairs->slowest;
 }
 
 static struct units_text short_name(const char *name)
@@ -108,11 +110,23 @@ static struct units_text rank_name(const struct drawing *d, int rank)
 	return units_format("%s:%d", host_name(d, host).text, rank - first);
 }
 
-static struct units_text rack_name(const struct drawing *d, int rack)
+/* Racks and higher branches are numbered separately, in the order of their rows. */
+static struct units_text node_name(const struct drawing *d, int node)
 {
-	SCOPED_FREE char *name = rack_names_find(d->links, &d->racks, rack);
+	const struct host_node *nodes = d->tree.nodes, *own = &nodes[node];
+	SCOPED_FREE char *name = NULL;
+	int number = 1;
 
-	return name ? short_name(name) : units_format("rack %d", rack + 1);
+	if (own->height == 0)
+		return host_name(d, node);
+	name = rack_names_find(d->links, &d->tree, node);
+	if (name)
+		return short_name(name);
+	for (int n = d->tree.root + 1; n < d->tree.count; n++)
+		if ((nodes[n].height == 1) == (own->height == 1))
+			number += nodes[n].first == own->first ? nodes[n].count > own->count
+							       : nodes[n].first < own->first;
+	return units_format("%s %d", own->height == 1 ? "rack" : "branch", number);
 }
 
 /* Returns true if a list that `is_long` should end with a count of the `left` items. */
@@ -136,124 +150,154 @@ static void add_names(const struct drawing *d, const int *members, int count, bo
 	}
 }
 
-static void draw_rack(struct drawing *d, int rack, const int *hosts)
+static void describe_rack(const struct drawing *d, const struct host_node *rack, struct buf *out)
 {
-	struct extremes inside = extremes_of(d, hosts, d->racks.sizes[rack], NULL);
-	SCOPED_BUF struct buf text = { 0 };
+	const int *hosts = d->tree.order + rack->first;
+	struct extremes inside = extremes_of(d, hosts, rack->count, NULL);
 
-	add_names(d, hosts, d->racks.sizes[rack], false, &text);
+	add_names(d, hosts, rack->count, false, out);
 	if (is_uneven(&inside))
-		buf_addf(&text, " (%s to %s)", units_show_bits(inside.slowest).text,
+		buf_addf(out, " (%s to %s)", units_show_bits(inside.slowest).text,
 			 units_show_bits(inside.fastest).text);
 	else if (isfinite(inside.slowest))
-		buf_addf(&text, " (%s%s)", units_show_bits(inside.slowest).text,
-			 d->racks.count > 1 ? " inside" : "");
-	table_add(&d->table, "  %s", d->racks.count > 1 ? rack_name(d, rack).text : "hosts");
-	table_add(&d->table, "%s", buf_text(&text));
+		buf_addf(out, " (%s%s)", units_show_bits(inside.slowest).text,
+			 rack->parent >= 0 ? " inside" : "");
 }
 
-static void draw_racks(struct drawing *d)
+static void draw_node(struct drawing *d, int number, int depth)
 {
-	const int *hosts = d->racks.order;
+	const struct host_node *node = &d->tree.nodes[number];
+	bool is_last = node->height <= 1 && d->drawn + node->count == (int)d->links->hosts;
 	SCOPED_BUF struct buf text = { 0 };
 
-	buf_addf(&text, "%zu host%s", d->links->hosts, d->links->hosts == 1 ? "" : "s");
-	if (d->racks.count > 1)
-		buf_addf(&text, " in %d racks", d->racks.count);
+	if (d->rows++ >= TREE_ROWS + is_last && !d->diagram->complete)
+		return;
+	if (node->height == 0)
+		buf_addf(&text, "alone");
+	else if (node->height == 1)
+		describe_rack(d, node, &text);
+	else
+		buf_addf(&text, "%d hosts", node->count);
+	if (node->height != 1 && isfinite(node->bytes_per_s))
+		buf_addf(&text, " (%s to the rest)", units_show_bits(node->bytes_per_s).text);
+	table_add(&d->table, "%*s%s", 2 * depth, "",
+		  node->parent < 0 ? "hosts" : node_name(d, number).text);
+	table_add(&d->table, "%s", buf_text(&text));
+	if (node->height <= 1) {
+		d->drawn += node->count;
+		return;
+	}
+	for (int child = node->child; child >= 0; child = d->tree.nodes[child].sibling)
+		draw_node(d, child, depth + 1);
+}
+
+static void draw_tree(struct drawing *d)
+{
+	const struct host_node *nodes = d->tree.nodes;
+	int hosts = (int)d->links->hosts, racks = 0, inside = 0;
+	SCOPED_BUF struct buf text = { 0 };
+
+	for (int n = d->tree.root + 1; n < d->tree.count; n++)
+		if (nodes[n].height == 1) {
+			racks++;
+			inside += nodes[n].count;
+		}
+	buf_addf(&text, "%d host%s", hosts, hosts == 1 ? "" : "s");
+	if (racks > 0 && inside < hosts)
+		buf_addf(&text, ": %d alone, and %d", hosts - inside, inside);
+	if (racks > 0)
+		buf_addf(&text, " in %d rack%s", racks, racks == 1 ? "" : "s");
 	if (d->all.rtt_s >= LONG_RTT_S)
 		buf_addf(&text, ", round trips of up to %s", units_show_step(d->all.rtt_s).text);
 	table_add_pair(&d->table, "network", "%s", buf_text(&text));
-	for (int rack = 0; rack < d->racks.count; hosts += d->racks.sizes[rack++]) {
-		if (is_cut(d, rack >= RACK_ROWS, d->racks.count - rack)) {
-			table_add_pair(&d->table, "  ...", "and %d more racks",
-				       d->racks.count - rack);
-			return;
-		}
-		draw_rack(d, rack, hosts);
+	for (int n = racks ? nodes[d->tree.root].child : d->tree.root; n >= 0; n = nodes[n].sibling)
+		draw_node(d, n, 1);
+	if (d->drawn < hosts)
+		table_add_pair(&d->table, "  ...", "and %d more hosts", hosts - d->drawn);
+}
+
+/* The nodes behind the links of the bottleneck. */
+struct slow_nodes {
+	struct buf names;
+	int count;
+	bool is_irregular; /* they are not simply all racks */
+};
+
+/* If all children of a node are slow, the largest counts as the rest of the network. */
+static void find_slow(const struct drawing *d, int node, struct slow_nodes *found)
+{
+	const struct host_node *nodes = d->tree.nodes;
+	double limit = HOST_TREE_EQUAL * d->all.slowest;
+	int rest = nodes[node].child;
+
+	for (int c = rest; c >= 0 && rest >= 0; c = nodes[c].sibling)
+		if (!(nodes[c].bytes_per_s < limit))
+			rest = -1;
+		else if (nodes[c].count > nodes[rest].count)
+			rest = c;
+	for (int c = nodes[node].child; c >= 0; c = nodes[c].sibling) {
+		bool is_slow = nodes[c].bytes_per_s < limit;
+
+		if (is_slow && c != rest && found->count++ < NAMED)
+			buf_addf(&found->names, "%s%s", found->count > 1 ? ", " : "",
+				 node_name(d, c).text);
+		found->is_irregular |= !is_slow || nodes[c].height == 0;
+		if (!is_slow || nodes[c].height > 1)
+			find_slow(d, c, found);
 	}
 }
 
-/* Returns the segment that limits the slowest pair and all others across it, or -1. */
-static int limiting_cut(const struct drawing *d)
+/* Returns the slowest link from a host up to the branch that also has `other`. */
+static double slowest_ascent(const struct host_tree *tree, int host, int other)
 {
-	double least = CLEARLY * d->all.slowest;
-	int found = -1;
+	double slowest = INFINITY;
 
-	for (size_t s = 0; s < d->index.count; s++) {
-		const struct link_segment *segment = &d->links->segments[s];
-
-		if (d->index.sides[s].is_cut && segment->bytes_per_s < least &&
-		    link_crosses(segment, d->all.from, d->all.to)) {
-			least = segment->bytes_per_s;
-			found = (int)s;
-		}
-	}
-	return found;
-}
-
-/* Marks the members of the smaller sides of all segments like `cut`: racks, or else hosts. */
-static void mark_slow(const struct drawing *d, int cut, bool *slow)
-{
-	const struct segment_side *sides = d->index.sides;
-
-	for (size_t s = 0; s < d->index.count; s++) {
-		bool is_half = 2 * (size_t)sides[s].count == d->links->hosts;
-
-		if (!sides[s].is_cut || (sides[s].count > 1) != d->between_racks ||
-		    (is_half && (int)s != cut) ||
-		    !(d->links->segments[s].bytes_per_s < CLEARLY * d->all.slowest))
-			continue;
-		for (int i = 0; i < sides[s].count; i++)
-			slow[d->between_racks ? d->racks.rack_of[sides[s].hosts[i]]
-					      : sides[s].hosts[i]] = true;
-	}
-}
-
-/* Names the racks or hosts behind the slow links. */
-static void describe_cut(const struct drawing *d, int cut, struct buf *out)
-{
-	SCOPED_FREE bool *slow = xcalloc(d->links->hosts, sizeof(*slow));
-	SCOPED_BUF struct buf names = { 0 };
-	int all = d->between_racks ? d->racks.count : (int)d->links->hosts, count = 0;
-
-	mark_slow(d, cut, slow);
-	for (int i = 0; i < all; i++)
-		if (slow[i] && count++ < NAMED)
-			buf_addf(&names, "%s%s", count > 1 ? ", " : "",
-				 d->between_racks ? rack_name(d, i).text : host_name(d, i).text);
-	if (count > NAMED)
-		buf_addf(&names, ", %d more", count - NAMED);
-	if (count == all || all == 2)
-		buf_addf(out, "between the %s", d->between_racks ? "racks" : "hosts");
-	else
-		buf_addf(out, "between %s and the rest", buf_text(&names));
+	for (int n = host; !host_tree_contains(tree, n, other); n = tree->nodes[n].parent)
+		slowest = fmin(slowest, tree->nodes[n].bytes_per_s);
+	return slowest;
 }
 
 static void describe_slow_link(struct drawing *d, struct buf *out)
 {
-	int from = d->racks.rack_of[d->all.from], to = d->racks.rack_of[d->all.to];
-	int cut = d->links->hosts > 2 ? limiting_cut(d) : -1;
-	bool is_host = cut >= 0 && d->index.sides[cut].count == 1;
+	int from = (int)d->all.from, to = (int)d->all.to;
+	int source = host_tree_ancestor(&d->tree, from, 1);
+	int target = host_tree_ancestor(&d->tree, to, 1);
+	struct slow_nodes slow = { 0 };
 
-	d->between_racks = from != to && !is_host;
+	if (d->links->hosts > 2)
+		find_slow(d, d->tree.root, &slow);
+	/* One slow pair does not clear the other pairs across the same link. */
+	if (slow.count > 0)
+		d->slow_rate = HOST_TREE_EQUAL * d->all.slowest;
+	else if (source != target)
+		d->slow_rate = HOST_TREE_EQUAL * fmin(slowest_ascent(&d->tree, from, to),
+						      slowest_ascent(&d->tree, to, from));
+	if (slow.count > NAMED)
+		buf_addf(&slow.names, ", %d more", slow.count - NAMED);
 	buf_addf(out, "%s ", units_show_bits(d->all.slowest).text);
-	if (is_host || (d->between_racks && cut >= 0))
-		describe_cut(d, cut, out);
-	else if (d->between_racks)
-		buf_addf(out, "from %s to %s", rack_name(d, from).text, rack_name(d, to).text);
+	if (slow.count == 0)
+		buf_addf(out, "from %s to %s", node_name(d, source != target ? source : from).text,
+			 node_name(d, source != target ? target : to).text);
+	else if (slow.is_irregular)
+		buf_addf(out, "between %s and the rest", buf_text(&slow.names));
 	else
-		buf_addf(out, "from %s to %s", host_name(d, d->all.from).text,
-			 host_name(d, d->all.to).text);
+		buf_addf(out, "between the racks");
+	buf_release(&slow.names);
+}
+
+static double share_of(const struct drawing *d, size_t segment)
+{
+	return d->links->segments[segment].bytes_per_s / d->index.sides[segment].count;
 }
 
 /* Pairs that are equally fast by themselves may still compete for a segment. */
 static void describe_shared_link(struct drawing *d, struct buf *out)
 {
-	double least = d->all.slowest / CLEARLY;
+	double least = d->all.slowest / HOST_TREE_EQUAL;
 	size_t worst = d->index.count;
 
 	for (size_t s = 0; s < d->index.count; s++) {
-		double share = d->links->segments[s].bytes_per_s / d->index.sides[s].count;
+		double share = share_of(d, s);
 
 		if (share < least) {
 			least = share;
@@ -264,10 +308,11 @@ static void describe_shared_link(struct drawing *d, struct buf *out)
 		buf_addf(out, "no link is much slower than the others");
 		return;
 	}
-	d->between_racks = d->racks.count > 1 && d->index.sides[worst].is_cut;
+	if (d->tree.nodes[d->tree.root].height > 1 && d->index.sides[worst].is_cut)
+		d->slow_share = HOST_TREE_EQUAL * least;
 	buf_addf(out, "%s%s, shared by %d hosts",
 		 units_show_bits(d->links->segments[worst].bytes_per_s).text,
-		 d->between_racks ? " between the racks" : "", d->index.sides[worst].count);
+		 d->slow_share > 0 ? " between the racks" : "", d->index.sides[worst].count);
 }
 
 static void draw_bottleneck(struct drawing *d)
@@ -287,26 +332,55 @@ static void draw_bottleneck(struct drawing *d)
 	table_add_pair(&d->table, "bottleneck", "%s", buf_text(&text));
 }
 
-/* Only groups that stay inside racks are certain to avoid the bottleneck. */
+static bool uses_bottleneck(const struct drawing *d, const int *ranks, int count)
+{
+	const int *host_of = d->diagram->host_of;
+
+	for (size_t s = 0; s < d->index.count && d->slow_share > 0; s++) {
+		bool sends = false, receives = false;
+
+		if (d->index.sides[s].overlaps || !(share_of(d, s) < d->slow_share))
+			continue;
+		for (int i = 0; i < count; i++) {
+			sends |= d->links->segments[s].from[host_of[ranks[i]]];
+			receives |= d->links->segments[s].to[host_of[ranks[i]]];
+		}
+		if (sends && receives)
+			return true;
+	}
+	return extremes_of(d, ranks, count, host_of).slowest < d->slow_rate;
+}
+
+static bool is_avoidable(const struct drawing *d)
+{
+	return d->slow_rate > 0 || d->slow_share > 0;
+}
+
 static const char *crossing(const struct drawing *d, const struct partition *groups)
 {
-	const int *ranks = groups->ranks, *host_of = d->diagram->host_of;
-	const char *text = "avoids the bottleneck";
+	const int *ranks = groups->ranks;
 
-	PARTITION_GROUPS (groups, g, ranks) {
-		bool spans = false;
-
-		for (int i = 1; i < groups->sizes[g]; i++)
-			spans |= d->racks.rack_of[host_of[ranks[i]]] !=
-				 d->racks.rack_of[host_of[ranks[0]]];
-		if (!spans)
-			continue;
-		if (extremes_of(d, ranks, groups->sizes[g], host_of).slowest <=
-		    CLEARLY * d->all.slowest)
+	PARTITION_GROUPS (groups, g, ranks)
+		if (uses_bottleneck(d, ranks, groups->sizes[g]))
 			return "crosses the bottleneck";
-		text = "crosses racks";
+	return "avoids the bottleneck";
+}
+
+/* True if a ring in the given order would leave a branch more than once. */
+static bool is_scattered(const struct drawing *d)
+{
+	int hosts = (int)d->links->hosts;
+
+	for (int n = d->tree.root + 1; n < d->tree.count; n++) {
+		const struct host_node *node = &d->tree.nodes[n];
+		int exits = 0;
+
+		for (int i = node->first; i < node->first + node->count; i++)
+			exits += !host_tree_contains(&d->tree, n, (d->tree.order[i] + 1) % hosts);
+		if (exits > 1)
+			return true;
 	}
-	return text;
+	return false;
 }
 
 static void draw_row(struct drawing *d, const struct pattern_row *row)
@@ -323,7 +397,7 @@ static void draw_row(struct drawing *d, const struct pattern_row *row)
 		}
 		add_names(d, ranks, groups->sizes[g], true, &text);
 	}
-	if (row->when && groups->groups && d->between_racks)
+	if (row->when && groups->groups && is_avoidable(d))
 		buf_addf(&mark, " (%s)", crossing(d, groups));
 	table_add(&d->table, "  %s", row->when ? row->when : rank_name(d, row->rank).text);
 	table_add(&d->table, "%s%s", row->text ? row->text : buf_text(&text), buf_text(&mark));
@@ -339,8 +413,7 @@ static void draw_pattern(struct drawing *d, const char *label, const struct patt
 		}
 		draw_row(d, &pattern->rows[i]);
 	}
-	if (pattern->keeps_order && d->between_racks &&
-	    racks_are_split(d->racks.rack_of, (int)d->links->hosts, d->racks.count))
+	if (pattern->keeps_order && is_avoidable(d) && is_scattered(d))
 		table_add_pair(&d->table, "  note",
 			       "to cross it less often, add --set sync.order=planned");
 }
@@ -350,13 +423,13 @@ char *diagram_text(const struct diagram *diagram)
 	struct drawing d = { .diagram = diagram,
 			     .links = diagram->links,
 			     .index = segment_index_new(diagram->links),
-			     .racks = racks_of_hosts(diagram->links),
 			     .table = { .align = "ll", .width = WIDTH } };
 	struct buf out = { 0 };
 
 	d.rates = segment_index_rates(&d.index);
-	d.all = extremes_of(&d, d.racks.order, (int)d.links->hosts, NULL);
-	draw_racks(&d);
+	d.tree = host_tree_build(&d.index, d.rates);
+	d.all = extremes_of(&d, d.tree.order, (int)d.links->hosts, NULL);
+	draw_tree(&d);
 	if (d.links->hosts > 1)
 		draw_bottleneck(&d);
 	if (diagram->pattern)
@@ -365,7 +438,7 @@ char *diagram_text(const struct diagram *diagram)
 		draw_pattern(&d, "fastest plan", diagram->faster);
 	table_print(&d.table, &out);
 	table_release(&d.table);
-	racks_release(&d.racks);
+	host_tree_release(&d.tree);
 	segment_index_release(&d.index);
 	free(d.rates);
 	return buf_take(&out);

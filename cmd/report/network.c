@@ -15,8 +15,8 @@
 #include "lib/config/opt.h"
 #include "lib/config/recipe.h"
 #include "lib/config/setting.h"
+#include "lib/links/host_tree.h"
 #include "lib/links/links.h"
-#include "lib/links/racks.h"
 #include "lib/links/segment_index.h"
 #include "lib/links/topology.h"
 #include "lib/plan/groups.h"
@@ -175,7 +175,7 @@ void network_add_links(struct json *to, const char *dir)
 	SCOPED(links_release) struct links links = { 0 }, sorted = { 0 };
 
 	if (json && links_from_json(&links, json, IGNORE_ERROR) == 0) {
-		racks_sort_links(&sorted, &links);
+		host_tree_sort_links(&sorted, &links);
 		json_add(to, "network", bandwidth_json(&sorted));
 		json_add(to, "topology", racks_json(&links));
 	}

@@ -6,8 +6,8 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/links/host_tree.h"
 #include "lib/links/links.h"
-#include "lib/links/racks.h"
 
 /* Returns ".up" or ".down" within the name of a rack's segment; NULL for any other segment. */
 static const char *rack_suffix(const struct links *links, const struct link_segment *segment)
@@ -84,7 +84,7 @@ void rack_names_restore(struct links *links, const struct links *named)
 	}
 }
 
-char *rack_names_find(const struct links *links, const struct racks *racks, int rack)
+char *rack_names_find(const struct links *links, const struct host_tree *tree, int node)
 {
 	for (size_t i = 0; i < links->segment_count; i++) {
 		const struct link_segment *segment = &links->segments[i];
@@ -93,7 +93,7 @@ char *rack_names_find(const struct links *links, const struct racks *racks, int 
 		bool same = segment->name[0] != '{'; /* a probe names a rack by its hosts */
 
 		for (size_t host = 0; same && host < links->hosts; host++)
-			same = side[host] == (racks->rack_of[host] == rack);
+			same = side[host] == host_tree_contains(tree, node, (int)host);
 		if (same && rack_suffix(links, segment))
 			return xstrndup(segment->name, (size_t)(dot - segment->name));
 	}

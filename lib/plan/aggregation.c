@@ -13,6 +13,7 @@
 #include "lib/base/units.h"
 #include "lib/links/flow.h"
 #include "lib/links/links.h"
+#include "lib/links/segment_index.h"
 #include "lib/plan/cost.h"
 #include "lib/plan/cost_stage.h"
 #include "lib/plan/cost_work.h"
@@ -194,11 +195,14 @@ static double predict_allreduce(const struct search *search)
 static void consider_racks(struct search *search)
 {
 	const struct aggregation_env *env = search->env;
-	struct plan_layout layout =
-		plan_layout_new(flow_net_index(search->net), env->host_of, env->world);
+	const struct segment_index *index = flow_net_index(search->net);
+	SCOPED_FREE double *rates = segment_index_rates(index);
+	SCOPED_FREE int *island_of = xcalloc((size_t)env->world, sizeof(*island_of));
+	struct plan_layout layout = plan_layout_new(index, rates, env->host_of, env->world);
 	const int *order = search->trial.order;
-	const int *island_of = 2 * layout.host.groups <= env->world ? env->host_of : layout.rack_of;
 
+	plan_layout_label(2 * layout.host.groups <= env->world ? &layout.host : &layout.rack,
+			  island_of);
 	for (int i = 0; i < env->world && layout.racks > 0; i++) {
 		int first = 0;
 

@@ -10,7 +10,6 @@
 #include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
-#include "lib/links/racks.h"
 #include "lib/plan/choice_memory.h"
 #include "lib/plan/choice_quality.h"
 #include "lib/plan/plan_draft.h"
@@ -510,8 +509,7 @@ static void order_ranks(struct pricing *pricing)
 	struct plan_draft *draft = &pricing->draft;
 	int world = pricing->env->world;
 
-	pricing->reorders =
-		racks_are_split(draft->layout.rack_of, world, draft->layout.rack.groups);
+	pricing->reorders = plan_layout_is_scattered(&draft->layout);
 	pricing->all = partition_flat(world, pricing->reorders ? draft->layout.rack.ranks : NULL);
 	draft->cost.measured = pricing->reorders ? cost_measure(&draft->cost, &pricing->all)
 						 : draft->given_network;
@@ -520,7 +518,6 @@ static void order_ranks(struct pricing *pricing)
 void choice_methods(struct choices *out, const struct choice_env *env, double compute_s)
 {
 	struct plan_list unused = { 0 };
-	const struct partition *islands[2] = { NULL };
 	struct cost_env tiny;
 	int divisions;
 	struct pricing pricing = {
@@ -538,17 +535,17 @@ void choice_methods(struct choices *out, const struct choice_env *env, double co
 	};
 
 	plan_draft_begin(&pricing.draft, &pricing.plan_env, &unused);
-	divisions = plan_layout_islands(&pricing.draft.layout, islands);
+	divisions = pricing.draft.layout.divisions;
 	order_ranks(&pricing);
 	tiny = pricing.draft.cost;
 	tiny.bytes = SUM_BYTES;
 	pricing.sums_s = env->sums ? (double)env->sums * cost_auto(&tiny, &pricing.all).seconds : 0;
 	for (int i = 0; i == 0 || i < divisions; i++) {
-		pricing.islands = islands[i];
+		pricing.islands = divisions ? &pricing.draft.layout.division[i] : NULL;
 		offer_gradients(&pricing);
 	}
 	for (int i = 0; i == 0 || i < divisions; i++) {
-		pricing.islands = islands[i];
+		pricing.islands = divisions ? &pricing.draft.layout.division[i] : NULL;
 		offer_weights(&pricing);
 	}
 	for (int level = 0; level < CHOICE_LEVELS; level++) {

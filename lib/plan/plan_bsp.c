@@ -164,17 +164,16 @@ static void add_groups(struct plan_draft *draft, const struct way *way)
 	int world = draft->env->world, best = 0;
 	const int *ring = draft->orders[ORDER_BEST].ranks;
 	double least = INFINITY;
-	const struct partition *divisions[2];
-	int known = plan_layout_islands(&draft->layout, divisions);
+	const struct plan_layout *layout = &draft->layout;
 	char of[64];
 
-	for (int i = 0; i < known; i++) {
+	for (int i = 0; i < layout->divisions; i++) {
 		struct partition groups;
 
-		partition_copy(&groups, divisions[i]);
+		partition_copy(&groups, &layout->division[i]);
 		least = fmin(least, seconds_of(draft, way, &groups) / PLAN_TIE);
 		snprintf(of, sizeof(of), "%d %s", groups.groups,
-			 divisions[i] == &draft->layout.host ? "hosts" : "racks");
+			 groups.groups == layout->host.groups ? "hosts" : "racks");
 		add_grouped(draft, way, groups, of);
 	}
 	for (int size = 2; size <= world / 2; size++) {

@@ -287,7 +287,8 @@ void plan_draft_begin(struct plan_draft *draft, const struct plan_env *env, stru
 	draft->cost.net = flow_net_new(&draft->links);
 	draft->cost.rates = draft->rates = segment_index_rates(flow_net_index(draft->cost.net));
 	assume_unknown(draft);
-	draft->layout = plan_layout_new(flow_net_index(draft->cost.net), env->host_of, env->world);
+	draft->layout = plan_layout_new(flow_net_index(draft->cost.net), draft->rates, env->host_of,
+					env->world);
 	find_orders(draft);
 }
 

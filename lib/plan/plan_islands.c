@@ -100,11 +100,12 @@ static void add_division(struct plan_draft *draft, const struct partition *islan
 		add_best_period(draft, islands, order, true);
 }
 
-/* Shuffled groups have equal sizes, so they cannot stay inside such racks. */
-static bool has_unequal_racks(const struct plan_layout *layout)
+/* Shuffled groups have equal sizes, so they cannot stay inside such branches. */
+static bool has_unequal_branches(const struct plan_layout *layout)
 {
-	for (int rack = 1; rack < layout->racks; rack++)
-		if (layout->rack.sizes[rack] != layout->rack.sizes[0])
+	for (int i = 0; i < layout->divisions; i++)
+		if (cost_largest_group(&layout->division[i]) * layout->division[i].groups >
+		    layout->world)
 			return true;
 	return false;
 }
@@ -114,15 +115,14 @@ void plan_add_islands(struct plan_draft *draft)
 	const struct plan_order *order = &draft->orders[ORDER_BEST];
 	const struct plan_env *env = draft->env;
 	int world = env->world;
-	const struct partition *divisions[2];
-	int known = plan_layout_islands(&draft->layout, divisions);
+	const struct plan_layout *layout = &draft->layout;
 
 	if (env->consensus_period < 2 ||
-	    !(env->adam || env->skewed || has_unequal_racks(&draft->layout)))
+	    !(env->adam || env->skewed || has_unequal_branches(layout)))
 		return;
-	for (int i = 0; i < known; i++)
-		add_division(draft, divisions[i], "rack-major");
-	if (known > 0)
+	for (int i = 0; i < layout->divisions; i++)
+		add_division(draft, &layout->division[i], "rack-major");
+	if (layout->divisions > 0)
 		return;
 	for (int count = 2; count <= MOST_ISLANDS && 2 * count <= world; count *= 2) {
 		struct partition islands = partition_cut(world, order->ranks, count);

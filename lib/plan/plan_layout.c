@@ -1,11 +1,15 @@
-/* Orders of the ranks: by racks and by rates. */
+/* Divides the ranks as the tree divides their hosts. */
 #include "lib/plan/plan_layout.h"
 
+#include <math.h>
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
+#include "lib/links/host_tree.h"
 #include "lib/links/links.h"
-#include "lib/links/racks.h"
+
+enum { CUTS = 4 }; /* rates at which the tree is cut into islands, from the slowest */
 
 /* Rates within this factor count as equal for a ring. */
 static const double SAME = 0.9;
@@ -24,50 +28,134 @@ static void interleave(struct plan_layout *layout)
 	}
 }
 
-static struct partition host_groups(const int *order, const int *host_of, int world)
+/* Groups the ranks of `order` whose hosts have the same node in node_of[hosts]. Groups follow the
+ * order of the tree. */
+static struct partition group_by(const struct host_tree *tree, const int *node_of,
+				 const int *host_of, const int *order, int world)
 {
-	struct partition hosts = { .ranks = xcalloc((size_t)world, sizeof(int)),
-				   .sizes = xcalloc((size_t)world, sizeof(int)) };
+	struct partition groups = { .ranks = xcalloc((size_t)world, sizeof(int)),
+				    .sizes = xcalloc((size_t)world, sizeof(int)) };
+	SCOPED_FREE int *size = xcalloc((size_t)tree->count, sizeof(*size));
+	SCOPED_FREE int *next = xcalloc((size_t)tree->count, sizeof(*next));
+	int filled = 0;
 
-	for (int i = 0; i < world; i++) {
-		if (i == 0 || host_of[order[i]] != host_of[order[i - 1]])
-			hosts.groups++;
-		hosts.ranks[i] = order[i];
-		hosts.sizes[hosts.groups - 1]++;
+	for (int rank = 0; rank < world; rank++)
+		size[node_of[host_of[rank]]]++;
+	for (int i = 0; i < tree->root; i++) {
+		int node = node_of[tree->order[i]];
+
+		if (size[node] == 0)
+			continue;
+		next[node] = filled;
+		filled += size[node];
+		groups.sizes[groups.groups++] = size[node];
+		size[node] = 0;
 	}
-	return hosts;
+	for (int i = 0; i < world; i++) {
+		int rank = order ? order[i] : i;
+
+		groups.ranks[next[node_of[host_of[rank]]]++] = rank;
+	}
+	return groups;
 }
 
-struct plan_layout plan_layout_new(const struct segment_index *index, const int *host_of, int world)
+static struct partition level_of(const struct plan_layout *layout, const struct host_tree *tree,
+				 const int *host_of, int height)
 {
-	struct racks racks = racks_of_ranks(index, host_of, world);
+	SCOPED_FREE int *node_of = xcalloc((size_t)tree->root, sizeof(*node_of));
+
+	for (int host = 0; host < tree->root; host++)
+		node_of[host] = host_tree_ancestor(tree, host, height);
+	return group_by(tree, node_of, host_of, layout->host.ranks, layout->world);
+}
+
+/* Takes ownership of the groups. */
+static void add_division(struct plan_layout *layout, struct partition groups)
+{
+	bool is_new = groups.groups > 1 && groups.groups < layout->world;
+
+	for (int i = 0; i < layout->divisions && is_new; i++)
+		is_new = !partition_equal(&groups, &layout->division[i]);
+	if (is_new)
+		ARRAY_APPEND(layout->division, layout->divisions, groups);
+	else
+		partition_release(&groups);
+}
+
+/* A slow link may be at any depth, so no level need have it alone between its groups. */
+static void add_cuts(struct plan_layout *layout, const struct host_tree *tree, const int *host_of)
+{
+	SCOPED_FREE int *node_of = xcalloc((size_t)tree->root, sizeof(*node_of));
+	double least = 0;
+
+	for (int cut = 0; cut < CUTS; cut++) {
+		double slowest = INFINITY;
+
+		for (int n = 0; n < tree->count; n++)
+			if (tree->nodes[n].bytes_per_s >= least)
+				slowest = fmin(slowest, tree->nodes[n].bytes_per_s);
+		least = HOST_TREE_EQUAL * slowest;
+		for (int host = 0; host < tree->root; host++)
+			node_of[host] = host_tree_reach(tree, host, least);
+		add_division(layout,
+			     group_by(tree, node_of, host_of, layout->host.ranks, layout->world));
+	}
+}
+
+struct plan_layout plan_layout_new(const struct segment_index *index, const double *rates,
+				   const int *host_of, int world)
+{
+	SCOPED(host_tree_release) struct host_tree tree = host_tree_build(index, rates);
 	struct plan_layout layout = { .world = world,
-				      .racks = racks.count > 1 ? racks.count : 0,
-				      .rack_of = racks.rack_of,
-				      .rack = { racks.order, racks.sizes, racks.count },
-				      .host = host_groups(racks.order, host_of, world),
 				      .interleaved = xcalloc((size_t)world, sizeof(int)) };
 
+	layout.host = level_of(&layout, &tree, host_of, 0);
+	layout.rack = level_of(&layout, &tree, host_of, 1);
+	for (int height = 0; height < tree.nodes[tree.root].height; height++)
+		add_division(&layout, level_of(&layout, &tree, host_of, height));
+	layout.levels = layout.divisions;
+	if (layout.rack.groups > 1) {
+		add_cuts(&layout, &tree, host_of);
+	} else if (layout.levels > 0) {
+		partition_release(&layout.rack);
+		partition_copy(&layout.rack, &layout.host);
+	}
+	layout.racks = layout.levels > 0 ? layout.rack.groups : 0;
 	interleave(&layout);
 	return layout;
 }
 
-int plan_layout_islands(const struct plan_layout *layout, const struct partition *islands[2])
+void plan_layout_label(const struct partition *groups, int *group_of)
 {
-	int count = 0;
+	const int *ranks = groups->ranks;
 
-	if (layout->racks == 0)
-		return 0;
-	if (layout->host.groups < layout->world)
-		islands[count++] = &layout->host;
-	if (layout->rack.groups < layout->host.groups)
-		islands[count++] = &layout->rack;
-	return count;
+	PARTITION_GROUPS (groups, g, ranks)
+		for (int i = 0; i < groups->sizes[g]; i++)
+			group_of[ranks[i]] = g;
+}
+
+bool plan_layout_is_scattered(const struct plan_layout *layout)
+{
+	SCOPED_FREE int *group_of = xcalloc((size_t)layout->world, sizeof(*group_of));
+
+	for (int level = 0; level < layout->levels; level++) {
+		const struct partition *groups = &layout->division[level];
+		int runs = 1;
+
+		plan_layout_label(groups, group_of);
+		for (int rank = 1; rank < layout->world; rank++)
+			runs += group_of[rank] != group_of[rank - 1];
+		if (runs > groups->groups)
+			return true;
+	}
+	return false;
 }
 
 void plan_layout_release(struct plan_layout *layout)
 {
-	free(layout->rack_of);
+	for (int i = 0; i < layout->divisions; i++)
+		partition_release(&layout->division[i]);
+	free(layout->division);
 	free(layout->interleaved);
 	partition_release(&layout->rack);
 	partition_release(&layout->host);

@@ -1,4 +1,4 @@
-/* Rank orderings for the planner: by rack and by the rates between hosts. Pure. */
+/* Orders and divisions of the ranks for the planner, from the tree of hosts. Pure. */
 #ifndef DSTRAIN_LIB_PLAN_PLAN_LAYOUT_H
 #define DSTRAIN_LIB_PLAN_PLAN_LAYOUT_H
 
@@ -10,17 +10,27 @@ struct segment_index;
 struct plan_layout {
 	int world;
 	int racks;	       /* 0: none found */
-	int *rack_of;	       /* [world] */
 	int *interleaved;      /* [world] one of each rack in turn */
-	struct partition rack; /* the racks as groups, or one group; its ranks are in rack order */
-	struct partition host; /* the hosts as groups, in the same order */
+	struct partition host; /* the hosts as groups, in the order of the tree */
+	/* The racks and the lone hosts, in the same order. Without racks, hosts with several ranks
+	 * take their role; otherwise there is one group. */
+	struct partition rack;
+	/*
+	 * [divisions] distinct partitions, none into single ranks or one group. The first `levels`
+	 * are those of the tree: nested, finest first, and in the same order. The others are the
+	 * islands that remain without the slowest links.
+	 */
+	struct partition *division;
+	int levels, divisions;
 };
 
-struct plan_layout plan_layout_new(const struct segment_index *index, const int *host_of,
-				   int world);
-/* Lists the distinct ways to divide the ranks into islands: by host, and by rack. Returns their
- * number. */
-int plan_layout_islands(const struct plan_layout *layout, const struct partition *islands[2]);
+/* `rates` are those of segment_index_rates. */
+struct plan_layout plan_layout_new(const struct segment_index *index, const double *rates,
+				   const int *host_of, int world);
+/* Sets group_of[world] to the number of each rank's group. */
+void plan_layout_label(const struct partition *groups, int *group_of);
+/* True if the ranks of some branch are not consecutive. */
+bool plan_layout_is_scattered(const struct plan_layout *layout);
 void plan_layout_release(struct plan_layout *layout);
 
 /* Reorders a ring greedily from its first rank. The next rank is the one with the fastest link;

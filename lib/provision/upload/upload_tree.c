@@ -5,27 +5,26 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
-#include "lib/links/racks.h"
 #include "lib/links/segment_index.h"
 #include "lib/provision/connection/host_session.h"
 
 static const float guessed_between_groups = 0.01f;
 
-/* Positions of the hosts in `links`; NULL unless it has all. Caller frees. */
-static size_t *find_all(const struct links *links, const struct host_session *sessions,
-			size_t count)
+/* Returns false unless `links` has all hosts, and a rate. */
+static bool select_links(struct links *out, const struct links *links,
+			 const struct host_session *sessions, size_t count)
 {
-	SCOPED_FREE size_t *positions = xcalloc(count, sizeof(*positions));
+	SCOPED_FREE const char **names = xcalloc(count, sizeof(*names));
 
 	for (size_t i = 0; i < count; i++)
-		if (!links ||
-		    (positions[i] = links_find(links, sessions[i].host->name)) == links->hosts)
-			return NULL;
-	return TAKE(positions);
+		names[i] = sessions[i].host->name;
+	return links && links_select(out, links, names, count, IGNORE_ERROR) == 0 &&
+	       links_have_any_rate(out);
 }
 
 static float guess_rate(const struct host *a, const struct host *b)
@@ -34,33 +33,22 @@ static float guess_rate(const struct host *a, const struct host *b)
 									  : 1;
 }
 
-static void find_racks(struct upload_tree *tree, const struct links *links, const size_t *positions)
-{
-	SCOPED(racks_release) struct racks racks = racks_of_hosts(links);
-
-	for (size_t i = 0; i < tree->count; i++)
-		while (racks.rack_of[positions[tree->rack_of[i]]] != racks.rack_of[positions[i]])
-			tree->rack_of[i]++;
-}
-
 void upload_tree_init(struct upload_tree *tree, const struct host_session *sessions, size_t count,
 		      const struct links *links)
 {
-	SCOPED_FREE size_t *positions = find_all(links, sessions, count);
-	SCOPED_FREE double *rates = positions ? links_rates(links) : NULL;
+	SCOPED(links_release) struct links own = { 0 };
+	SCOPED_FREE double *rates = NULL;
 
 	*tree = (struct upload_tree){ .nodes = xcalloc(count, sizeof(*tree->nodes)),
 				      .count = count,
-				      .rates = xcalloc(count * count, sizeof(*tree->rates)),
-				      .rack_of = xcalloc(count, sizeof(*tree->rack_of)) };
-	if (positions && links_have_any_rate(links))
-		find_racks(tree, links, positions);
+				      .rates = xcalloc(count * count, sizeof(*tree->rates)) };
+	if (select_links(&own, links, sessions, count)) {
+		rates = links_rates(&own);
+		tree->network = host_tree_new(&own);
+	}
 	for (size_t from = 0; from < count; from++)
 		for (size_t to = 0; to < count; to++) {
-			double rate =
-				positions && from != to
-					? rates[links_cell(links, positions[from], positions[to])]
-					: NAN;
+			double rate = rates && from != to ? rates[links_cell(&own, from, to)] : NAN;
 
 			tree->rates[from * count + to] =
 				rate > 0 ? (float)rate
@@ -93,10 +81,44 @@ static size_t cost_of(const struct upload_tree *tree, size_t from, size_t flows)
 	return (8 + depth) * (flows < (depth ? 2 : 1) ? 1 : 2 + flows);
 }
 
-/* Adds the fastest edge from a reached host; of equal ones that between the closest neighbours in
- * the list of hosts, which is usually in rack order. `exits` counts the edges that leave each rack.
- */
-static bool add_edge(struct upload_tree *tree, size_t *children, size_t *exits)
+/* The edges so far. */
+struct load {
+	size_t *children;	 /* [hosts] */
+	size_t *exits, *entries; /* [nodes of the network] */
+};
+
+/* Adds `added` edges to the links from `host` up to the branch that also has `other`. Returns the
+ * highest count on them. */
+static size_t count_edges(const struct host_tree *network, size_t *edges, size_t host, size_t other,
+			  size_t added)
+{
+	size_t most = 0;
+
+	for (int n = (int)host; network->count && !host_tree_contains(network, n, (int)other);
+	     n = network->nodes[n].parent) {
+		edges[n] += added;
+		most = edges[n] > most ? edges[n] : most;
+	}
+	return most;
+}
+
+static size_t count_flows(const struct upload_tree *tree, struct load *load, size_t from, size_t to)
+{
+	size_t exits = count_edges(&tree->network, load->exits, from, to, 0);
+	size_t entries = count_edges(&tree->network, load->entries, to, from, 0);
+	size_t shared = exits > entries ? exits : entries;
+
+	return shared > load->children[from] ? shared : load->children[from];
+}
+
+/* Without a network, the list of hosts is usually in rack order. */
+static int position(const struct upload_tree *tree, size_t host)
+{
+	return tree->network.count ? tree->network.nodes[host].first : (int)host;
+}
+
+/* Adds the fastest edge from a reached host; of equal ones that between the closest neighbours. */
+static bool add_edge(struct upload_tree *tree, struct load *load)
 {
 	size_t parent = 0, child = 0, best_distance = 0;
 	float best = 0;
@@ -105,12 +127,10 @@ static bool add_edge(struct upload_tree *tree, size_t *children, size_t *exits)
 		if (!is_waiting(&tree->nodes[to]) || tree->nodes[to].direct)
 			continue;
 		for (size_t from = 0; from < tree->count; from++) {
-			size_t rack = tree->rack_of[from];
-			size_t leaving = rack == tree->rack_of[to] ? 0 : exits[rack];
-			size_t flows = leaving > children[from] ? leaving : children[from];
+			size_t flows = count_flows(tree, load, from, to);
 			float rate = tree->rates[from * tree->count + to] /
 				     (float)cost_of(tree, from, flows);
-			size_t distance = from < to ? to - from : from - to;
+			size_t distance = abs(position(tree, from) - position(tree, to));
 
 			if (!is_reached(&tree->nodes[from]) || rate < best ||
 			    (rate == best && distance >= best_distance))
@@ -125,9 +145,9 @@ static bool add_edge(struct upload_tree *tree, size_t *children, size_t *exits)
 		return false;
 	tree->nodes[child].parent = parent;
 	tree->nodes[child].depth = tree->nodes[parent].depth + 1;
-	children[parent]++;
-	if (tree->rack_of[parent] != tree->rack_of[child])
-		exits[tree->rack_of[parent]]++;
+	load->children[parent]++;
+	count_edges(&tree->network, load->exits, parent, child, 1);
+	count_edges(&tree->network, load->entries, child, parent, 1);
 	return true;
 }
 
@@ -163,11 +183,13 @@ static bool add_root(struct upload_tree *tree)
 void upload_tree_build(struct upload_tree *tree)
 {
 	SCOPED_FREE size_t *children = xcalloc(tree->count, sizeof(*children));
-	SCOPED_FREE size_t *exits = xcalloc(tree->count, sizeof(*exits));
+	SCOPED_FREE size_t *exits = xcalloc(tree->network.count, sizeof(*exits));
+	SCOPED_FREE size_t *entries = xcalloc(tree->network.count, sizeof(*entries));
+	struct load load = { children, exits, entries };
 
 	for (size_t i = 0; i < tree->count; i++)
 		tree->nodes[i].parent = UPLOAD_NONE;
-	while (add_edge(tree, children, exits) || add_root(tree))
+	while (add_edge(tree, &load) || add_root(tree))
 		;
 }
 
@@ -175,6 +197,6 @@ void upload_tree_release(struct upload_tree *tree)
 {
 	free(tree->nodes);
 	free(tree->rates);
-	free(tree->rack_of);
+	host_tree_release(&tree->network);
 	*tree = (struct upload_tree){ 0 };
 }

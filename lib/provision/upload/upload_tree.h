@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/links/host_tree.h"
+
 struct host_session;
 struct links;
 
@@ -25,8 +27,8 @@ struct upload_node {
 struct upload_tree {
 	struct upload_node *nodes; /* [count]; the caller fills them before each build */
 	size_t count;
-	float *rates;	 /* [count * count], from * count + to; relative; 0: the edge is unusable */
-	size_t *rack_of; /* [count]: the first host of the same rack */
+	float *rates; /* [count * count], from * count + to; relative; 0: the edge is unusable */
+	struct host_tree network; /* of these hosts; zeroed if the links are unknown */
 	bool is_shallow; /* hosts forward only whole files, so equal links give a binary tree */
 };
 
@@ -38,8 +40,8 @@ void upload_tree_init(struct upload_tree *tree, const struct host_session *sessi
 void upload_tree_cut(struct upload_tree *tree, size_t a, size_t b);
 /*
  * Sets the parents: a maximum spanning forest, in which the children of a host share its rate, and
- * the edges that leave a rack share its uplink. Equal links give a chain, and a slow link between
- * racks is crossed once. This machine sends only to hosts that no other can reach.
+ * the edges that leave or enter a branch of the network share its uplink. Equal links give a chain,
+ * and a slow link is crossed once. This machine sends only to hosts that no other can reach.
  */
 void upload_tree_build(struct upload_tree *tree);
 void upload_tree_release(struct upload_tree *tree);

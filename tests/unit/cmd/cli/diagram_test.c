@@ -72,7 +72,7 @@ static void the_slow_one_of_several_racks_is_named(void **state)
 	assert_bottleneck(&links, "8 Mbit/s between rack2 and the rest\n");
 	links_pair(&links, 4, 1)->bytes_per_s = 0.5e6; /* as a disturbed probe may report */
 	text = draw_grid(&links, 2);
-	assert_non_null(strstr(text, "h0 h2 h4 | h1 h3 h5 (crosses racks)"));
+	assert_non_null(strstr(text, "h0 h2 h4 | h1 h3 h5 (crosses the bottleneck)"));
 }
 
 static void two_hundred_long_names_fit_one_screen(void **state)

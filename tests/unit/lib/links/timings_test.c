@@ -4,10 +4,10 @@
 #include <math.h>
 
 #include "lib/links/flow.h"
+#include "lib/links/host_tree.h"
 #include "lib/links/links.h"
 #include "lib/links/segment_index.h"
 #include "lib/links/timings.h"
-#include "lib/plan/plan_layout.h"
 
 enum { MOST = 8 };
 static const char *const names[MOST] = { "a", "b", "c", "d", "e", "f", "g", "h" };
@@ -86,8 +86,7 @@ static void check(struct network *network, double tolerance, int racks)
 {
 	size_t n = network->truth.hosts;
 	struct timings_round *round;
-	struct segment_index index;
-	struct plan_layout layout;
+	struct host_tree tree;
 	struct timings timings;
 
 	timings_init(&timings, n);
@@ -103,11 +102,9 @@ static void check(struct network *network, double tolerance, int racks)
 		assert_true(fabs(pair->bytes_per_s / rate - 1) <= tolerance);
 		assert_true(fabs(pair->rtt_s - network->truth.pairs[p].rtt_s) < 1e-6);
 	}
-	index = segment_index_new(&network->found);
-	layout = plan_layout_new(&index, identity, (int)n);
-	segment_index_release(&index);
-	assert_int_equal(layout.racks, racks);
-	plan_layout_release(&layout);
+	tree = host_tree_new(&network->found);
+	assert_int_equal(tree.count - tree.root - 1, racks);
+	host_tree_release(&tree);
 	timings_release(&timings);
 	links_release(&network->truth);
 	links_release(&network->found);
@@ -126,7 +123,7 @@ static void equal_links_are_measured_within_the_budget(void **state)
 	}
 }
 
-static void slow_hosts_make_no_rack(void **state)
+static void slow_hosts_stay_outside_the_rack(void **state)
 {
 	(void)state;
 	for (int slow = 1; slow <= 2; slow++) {
@@ -134,7 +131,7 @@ static void slow_hosts_make_no_rack(void **state)
 
 		for (int h = 0; h < slow; h++)
 			add_link(&wifi, 4u << h, 20 * MBIT);
-		check(&wifi, 0.1, 0);
+		check(&wifi, 0.1, 1);
 	}
 }
 
@@ -197,7 +194,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(equal_links_are_measured_within_the_budget),
-		cmocka_unit_test(slow_hosts_make_no_rack),
+		cmocka_unit_test(slow_hosts_stay_outside_the_rack),
 		cmocka_unit_test(unequal_racks_are_found_in_any_order),
 		cmocka_unit_test(limits_of_pairs_are_not_taken_for_shared_links),
 		cmocka_unit_test(a_stalled_round_changes_little),

@@ -7,9 +7,10 @@
 #include "lib/base/draw.h"
 #include "lib/base/error.h"
 #include "lib/base/scoped.h"
-#include "lib/links/racks.h"
+#include "lib/links/segment_index.h"
 #include "lib/plan/choice_search.h"
 #include "lib/plan/plan.h"
+#include "lib/plan/plan_layout.h"
 #include "lib/protocol/rank_plan.h"
 #include "tests/support/rack_links.h"
 
@@ -167,11 +168,15 @@ static void assert_racks(const struct links *links, const char *expected)
 {
 	for (uint64_t seed = 0; seed < 8; seed++) {
 		SCOPED(rank_plan_release) struct rank_plan network = shuffled(links, seed, 1);
-		SCOPED(racks_release) struct racks racks = racks_of_hosts(&network.links);
+		SCOPED(segment_index_release)
+		struct segment_index index = segment_index_new(&network.links);
+		SCOPED_FREE double *rates = segment_index_rates(&index);
+		SCOPED(plan_layout_release)
+		struct plan_layout layout =
+			plan_layout_new(&index, rates, network.host_of, network.world);
 		SCOPED_BUF struct buf text = { 0 };
 
-		add_groups(&network, &(struct partition){ racks.order, racks.sizes, racks.count },
-			   &text);
+		add_groups(&network, &layout.rack, &text);
 		assert_string_equal(buf_text(&text), expected);
 	}
 }
@@ -210,14 +215,14 @@ static void ranks_that_share_hosts_are_grouped_by_host_and_by_rack(void **state)
 	assert_non_null(strstr(names.data, "hierarchical, 5 hosts;"));
 }
 
-static void slow_hosts_on_one_switch_form_no_rack(void **state)
+static void slow_hosts_on_one_switch_are_alone(void **state)
 {
 	SCOPED(links_release) struct links links = racks_of((size_t[]){ 5 }, 1, 25e6, 0);
 
 	(void)state;
 	for (size_t s = 0; s < 4; s++)
 		links.segments[s].bytes_per_s = 1e6;
-	assert_racks(&links, "h0 h1 h2 h3 h4 | ");
+	assert_racks(&links, "h0 | h1 | h2 h3 h4 | ");
 }
 
 int main(void)
@@ -227,7 +232,7 @@ int main(void)
 		cmocka_unit_test(decisions_of_auto_are_equal_for_every_order_of_the_hosts),
 		cmocka_unit_test(racks_are_found_from_segments_or_from_pairs),
 		cmocka_unit_test(ranks_that_share_hosts_are_grouped_by_host_and_by_rack),
-		cmocka_unit_test(slow_hosts_on_one_switch_form_no_rack),
+		cmocka_unit_test(slow_hosts_on_one_switch_are_alone),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
