@@ -34,6 +34,7 @@ struct node {
 	char *name;
 	const bool *members;   /* [hosts], borrowed; NULL: a host */
 	double bytes_per_s[2]; /* by enum topology_direction; NAN: unknown */
+	bool is_branch;	       /* of the tree of hosts */
 };
 
 struct nodes {
@@ -91,6 +92,20 @@ static void add_segment(struct nodes *nodes, const struct link_segment *segment)
 	node->bytes_per_s[up ? TOPOLOGY_UP : TOPOLOGY_DOWN] = segment->bytes_per_s;
 }
 
+/* Marks the segments of a branch, or adds a node if it has none. Fills and borrows `members`. */
+static void add_branch(struct nodes *nodes, const struct host_tree *tree, int branch, bool *members)
+{
+	bool found = false;
+
+	for (size_t host = 0; host < nodes->hosts; host++)
+		members[host] = host_tree_contains(tree, branch, (int)host);
+	for (size_t i = nodes->hosts; i < nodes->count; i++)
+		if (memcmp(nodes->all[i].members, members, nodes->hosts) == 0)
+			found = nodes->all[i].is_branch = true;
+	if (!found)
+		add_node(nodes, xstrdup("{}"), members)->is_branch = true;
+}
+
 static struct json *node_json(const struct node *node, size_t hosts)
 {
 	struct json *json = json_object_new(), *members;
@@ -101,6 +116,9 @@ static struct json *node_json(const struct node *node, size_t hosts)
 	json_add_real(json, "down", round(node->bytes_per_s[TOPOLOGY_DOWN]));
 	if (!node->members)
 		return json;
+	json_add_bool(json, "in_tree",
+		      node->is_branch || count_members(node->members, hosts) == 1 ||
+			      count_members(node->members, hosts) == hosts);
 	members = json_add_array(json, "members");
 	for (size_t i = 0; i < hosts; i++)
 		if (node->members[i])
@@ -111,7 +129,8 @@ static struct json *node_json(const struct node *node, size_t hosts)
 /*
  * Returns an object with the arrays "hosts" and "racks". Each element has a name (null for a rack
  * that only a probe found) and the rates up and down of its link in bytes per second (null:
- * unknown). A rack, which may contain other racks, also lists its members as indices into "hosts".
+ * unknown). A rack, which may contain other racks, also lists its members as indices into "hosts",
+ * and has in_tree, which is false for a segment that the tree of hosts does not contain.
  * Caller frees.
  */
 static struct json *racks_json(const struct links *links)
@@ -119,11 +138,16 @@ static struct json *racks_json(const struct links *links)
 	struct json *json = json_object_new();
 	struct json *hosts = json_add_array(json, "hosts"), *racks = json_add_array(json, "racks");
 	struct nodes nodes = { .hosts = links->hosts };
+	SCOPED(host_tree_release) struct host_tree tree = host_tree_new(links);
+	SCOPED_FREE bool *members =
+		xcalloc((size_t)(tree.count - tree.root) * links->hosts, sizeof(*members));
 
 	for (size_t i = 0; i < links->hosts; i++)
 		add_node(&nodes, xstrdup(links->names[i]), NULL);
 	for (size_t i = 0; i < links->segment_count; i++)
 		add_segment(&nodes, &links->segments[i]);
+	for (int n = tree.root + 1; n < tree.count; n++)
+		add_branch(&nodes, &tree, n, members + (size_t)(n - tree.root) * links->hosts);
 	for (size_t i = 0; i < nodes.count; i++) {
 		const struct node *node = &nodes.all[i];
 

@@ -36,21 +36,20 @@ function hostsOf(run) {
 		ranks: onePerHost ? [i] : placed.flatMap((name, rank) => name === host.name ? [rank] : []) }));
 }
 
-/* Nests racks and hosts by their members. Racks that overlap others only partly go to `root.others`. */
+/* Nests racks and hosts by their members. Shared links outside the tree go to `root.others`. */
 function buildTree(hosts, racks) {
-	const root = { members: hosts.map((host, i) => i), children: [], others: [] };
-	const shared = (a, b) => a.members.filter(member => b.members.includes(member)).length;
+	const root = { members: hosts.map((host, i) => i), children: [], others: racks.filter(rack => !rack.in_tree) };
 	const insert = (parent, node) => {
-		const next = parent.children.find(child => child.children && shared(node, child));
+		const next = parent.children.find(child => child.children && child.members.includes(node.members[0]));
 
-		if (next && shared(node, next) === node.members.length)
+		if (next)
 			return insert(next, node);
-		(next ? root.others : parent.children).push(node);
+		parent.children.push(node);
 		node.parent = parent;
 		parent.children.sort((a, b) => a.members[0] - b.members[0]);
 	};
 
-	[...racks].sort((a, b) => b.members.length - a.members.length).forEach(rack => insert(root, { ...rack, children: [] }));
+	racks.filter(rack => rack.in_tree).sort((a, b) => b.members.length - a.members.length).forEach(rack => insert(root, { ...rack, children: [] }));
 	hosts.forEach(host => insert(root, host));
 	return root;
 }
@@ -83,7 +82,7 @@ function drawNode(svg, node, view) {
 
 	for (const child of node.children || []) {
 		const at = view.centre(child), bus = y + box + 12;
-		const kind = child.children ? 'uplink' : Math.min(child.up || Infinity, child.down || Infinity) < view.slow ? 'slow' : 'nic';
+		const kind = child.children && (child.up || child.down) ? 'uplink' : Math.min(child.up || Infinity, child.down || Infinity) < view.slow ? 'slow' : 'nic';
 		const narrow = (child.to - child.from) * view.column < 84;
 
 		shape(svg, 'path', { d: `M${x} ${y + box}V${bus}H${at}`, class: 'wire' });
@@ -145,7 +144,7 @@ function drawTopology(svg, root, hosts, schedule, width) {
 	drawNode(svg, root, view);
 	for (const host of hosts)
 		host.ranks.forEach((rank, i) => {
-			view.seats[rank] = { x: (host.from + i + 0.5) * column, rack: host.parent };
+			view.seats[rank] = { x: (host.from + i + 0.5) * column, rack: host.parent.height > 1 ? host : host.parent };
 			shape(svg, 'text', { x: view.seats[rank].x, y: ranksAt, class: 'middle quiet' }, column >= 60 ? 'rank ' + rank : rank);
 		});
 	for (const phase of schedule ? schedule.phases : [])
