@@ -1,6 +1,7 @@
 /* Reads the hosts and links that flags name. */
 #include "cmd/cli/network_flags.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
 
 #include "cmd/cli/output.h"
@@ -11,6 +12,8 @@
 #include "lib/hosts/hosts_load.h"
 #include "lib/links/links.h"
 #include "lib/links/links_file.h"
+#include "lib/links/sharing.h"
+#include "lib/system/log.h"
 
 static void print_problems(struct problems *problems)
 {
@@ -27,12 +30,26 @@ int network_flags_hosts(struct hosts *out, const char *spec, struct error *err)
 	return status;
 }
 
+static void assume_sharing(struct links *links, const char *path)
+{
+	static atomic_flag logged = ATOMIC_FLAG_INIT; /* a command loads its file several times */
+	bool is_shared = sharing_assume(links);
+
+	if (!atomic_flag_test_and_set(&logged))
+		log_info("%s lists only pairs; assuming that they share %s", path,
+			 is_shared ? "the links of their hosts and racks"
+				   : "no link, because some have no rate");
+}
+
 int network_flags_links(struct links *out, const char *path, const char *rtt, struct error *err)
 {
+	SCOPED(links_script_release) struct links_script script = { 0 };
 	struct problems problems = { 0 };
-	int status = links_load(out, NULL, path, rtt, &problems, err);
+	int status = links_load(out, &script, path, rtt, &problems, err);
 
 	print_problems(&problems);
+	if (status == 0 && script.table && out->hosts > 2)
+		assume_sharing(out, path);
 	return status;
 }
 
@@ -43,6 +60,8 @@ int network_flags_classes(struct links *out, struct links_script *script, const 
 	int status = links_load_classes(out, script, path, rtt, &problems, err);
 
 	print_problems(&problems);
+	if (status == 0 && script->table && out->hosts > 2)
+		assume_sharing(out, path);
 	return status;
 }
 
