@@ -73,6 +73,13 @@ class Testbed:
         shutil.rmtree(lab.dir / "hosts" / host / "tmp", ignore_errors=True)
         lab.start_host(host)
 
+    def link_bytes(self, link: str) -> int:
+        """Returns the bytes that the link of a host or rack has carried, in both directions."""
+        namespace, interface = self._cluster.end(link, "up")
+        command = ["ip", "-n", namespace, "-s", "-j", "link", "show", "dev", interface]
+        counters = json.loads(subprocess.check_output(command))[0]["stats64"]
+        return counters["tx"]["bytes"] + counters["rx"]["bytes"]
+
     def client_bytes_sent(self) -> int:
         command = [*self.on_client, "ip", "-s", "-j", "link", "show", "eth0"]
         return json.loads(subprocess.check_output(command))[0]["stats64"]["tx"]["bytes"]
