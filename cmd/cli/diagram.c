@@ -21,7 +21,8 @@ enum {
 	NAME_LENGTH = 26,  /* longer names lose their middle */
 	GROUP_LENGTH = 28, /* a list of names ends once it is this long */
 	ROW_LENGTH = 56,   /* likewise, a list of groups */
-	TREE_ROWS = 10,
+	LABEL_LENGTH = 17, /* usual width of the first column */
+	TREE_LINES = 12,
 	PATTERN_ROWS = 8,
 	NAMED = 3, /* racks or hosts behind the bottleneck */
 };
@@ -45,7 +46,7 @@ struct drawing {
 	/* The bottleneck consists of the pairs below `slow_rate`, or of the segments that leave
 	 * each host less than `slow_share`. Both are 0 if groups cannot avoid it. */
 	double slow_rate, slow_share;
-	int rows, drawn; /* rows of the tree so far, and the hosts in them */
+	int lines, drawn; /* lines of the tree so far, and the hosts in them */
 	struct table table;
 };
 
@@ -170,7 +171,7 @@ static void draw_node(struct drawing *d, int number, int depth)
 	bool is_last = node->height <= 1 && d->drawn + node->count == (int)d->links->hosts;
 	SCOPED_BUF struct buf text = { 0 };
 
-	if (d->rows++ >= TREE_ROWS + is_last && !d->diagram->complete)
+	if (d->lines >= TREE_LINES && !is_last && !d->diagram->complete)
 		return;
 	if (node->height == 0)
 		buf_addf(&text, "alone");
@@ -183,6 +184,7 @@ static void draw_node(struct drawing *d, int number, int depth)
 	table_add(&d->table, "%*s%s", 2 * depth, "",
 		  node->parent < 0 ? "hosts" : node_name(d, number).text);
 	table_add(&d->table, "%s", buf_text(&text));
+	d->lines += text.length > WIDTH - LABEL_LENGTH ? 2 : 1;
 	if (node->height <= 1) {
 		d->drawn += node->count;
 		return;

@@ -98,30 +98,45 @@ static void arrange(struct builder *b)
 	}
 }
 
-/* Pairs that share a link meet at its ends. So the segment is false if a pair crosses it much
- * faster than its hosts reach those of the fastest pair. */
-static bool contradicts_rates(const struct builder *b, const struct segment_side *side,
-			      const bool *other)
+/* True if pairs above `rate` connect all hosts of `side` whose exits[hosts] are above it. */
+static bool are_connected(const struct builder *b, const bool *side, const double *exits,
+			  double rate)
 {
-	int near = 0, far = 0;
+	SCOPED_FREE int *hosts = xcalloc((size_t)b->hosts, sizeof(*hosts));
+	int count = 0, reached = 1;
+
+	for (int h = 0; h < b->hosts; h++)
+		if (side[h] && exits[h] > rate)
+			hosts[count++] = h;
+	for (int i = 0; i < reached; i++)
+		for (int k = reached; k < count; k++) {
+			int host = hosts[k];
+
+			if (pair_rate(b, hosts[i], host) < rate)
+				continue;
+			hosts[k] = hosts[reached];
+			hosts[reached++] = host;
+		}
+	return reached >= count;
+}
+
+/* Pairs that share a link meet at its ends. So a segment is false if the hosts that cross it fast
+ * reach each other only slowly, on both of its sides. */
+static bool contradicts_rates(const struct builder *b, const struct link_segment *segment)
+{
+	SCOPED_FREE double *exits = xcalloc((size_t)b->hosts, sizeof(*exits));
 	double best = 0;
 
-	for (int i = 0; i < side->count; i++)
-		for (int h = 0; h < b->hosts; h++)
-			if (other[h] && pair_rate(b, side->hosts[i], h) > best) {
-				near = side->hosts[i];
-				far = h;
-				best = pair_rate(b, near, far);
-			}
-	for (int i = 0; i < side->count; i++)
-		for (int h = 0; h < b->hosts; h++) {
-			double least = pair_rate(b, side->hosts[i], h) / GAP;
-
-			if (other[h] && pair_rate(b, near, side->hosts[i]) < least &&
-			    pair_rate(b, far, h) < least)
-				return true;
+	for (int from = 0; from < b->hosts; from++)
+		for (int to = 0; to < b->hosts && segment->from[from]; to++) {
+			if (!segment->to[to])
+				continue;
+			exits[from] = fmax(exits[from], pair_rate(b, from, to));
+			exits[to] = fmax(exits[to], pair_rate(b, from, to));
+			best = fmax(best, exits[from]);
 		}
-	return false;
+	return !are_connected(b, segment->from, exits, best / GAP) &&
+	       !are_connected(b, segment->to, exits, best / GAP);
 }
 
 static bool add_side(struct builder *b, const bool *side)
@@ -146,8 +161,7 @@ static void add_segment(struct builder *b, const struct link_segment *segment,
 		receives = strcmp(dot, ".down") == 0;
 	if (side->overlaps || (side->count < 2 && receives == side->receives))
 		return;
-	if (!b->links->class_of &&
-	    contradicts_rates(b, side, side->receives ? segment->from : segment->to))
+	if (!b->links->class_of && contradicts_rates(b, segment))
 		return;
 	if (!add_side(b, receives ? segment->to : segment->from) || !side->is_cut)
 		add_side(b, receives ? segment->from : segment->to);

@@ -75,6 +75,35 @@ static void the_slow_one_of_several_racks_is_named(void **state)
 	assert_non_null(strstr(text, "h0 h2 h4 | h1 h3 h5 (crosses the bottleneck)"));
 }
 
+static void a_group_with_a_remote_host_crosses_the_bottleneck(void **state)
+{
+	SCOPED(links_release) struct links links = racks_of((size_t[]){ 2, 1, 1 }, 3, 25e6, 2.5e6);
+	SCOPED_FREE char *text = draw_grid(&links, 2);
+
+	(void)state;
+	assert_string_equal(text, "network         4 hosts: 2 alone, and 2 in 1 rack\n"
+				  "  rack0         h0 h1 (200 Mbit/s inside)\n"
+				  "  h2            alone (20 Mbit/s to the rest)\n"
+				  "  h3            alone (20 Mbit/s to the rest)\n"
+				  "bottleneck      20 Mbit/s between h2, h3 and the rest\n"
+				  "sync            ds_sync\n"
+				  "  1 of 2 steps  h0 h1 | h2 h3 (crosses the bottleneck)\n"
+				  "  1 of 2 steps  h0 h2 | h1 h3 (crosses the bottleneck)\n");
+}
+
+static void groups_of_several_racks_avoid_the_link_between_sites(void **state)
+{
+	SCOPED(links_release) struct links links = racks_of((size_t[]){ 2, 2, 2, 2 }, 4, 25e6, 1e7);
+	SCOPED_FREE char *text = NULL;
+
+	(void)state;
+	add_port(&links, "west", 1e6, 4, 4);
+	text = draw_grid(&links, 4);
+	assert_non_null(strstr(text, "  west          4 hosts (8 Mbit/s to the rest)\n    rack2 "));
+	assert_non_null(strstr(text, "8 Mbit/s between west and the rest"));
+	assert_non_null(strstr(text, "h0 h1 h2 h3 | h4 h5 h6 h7 (avoids the bottleneck)"));
+}
+
 static void two_hundred_long_names_fit_one_screen(void **state)
 {
 	(void)state;
@@ -109,6 +138,8 @@ int main(void)
 		cmocka_unit_test(two_racks_show_the_groups_that_avoid_their_uplink),
 		cmocka_unit_test(the_bottleneck_may_be_a_host_a_pair_or_a_shared_uplink),
 		cmocka_unit_test(the_slow_one_of_several_racks_is_named),
+		cmocka_unit_test(a_group_with_a_remote_host_crosses_the_bottleneck),
+		cmocka_unit_test(groups_of_several_racks_avoid_the_link_between_sites),
 		cmocka_unit_test(two_hundred_long_names_fit_one_screen),
 	};
 
