@@ -1,6 +1,7 @@
 # The rules for tests, lint and benchmarks, which the Makefile includes. .github/CONTRIBUTING.md describes the tiers.
 
-TIERS := test check check-rest check-pinned check-gpu check-extended check-address check-thread
+RESTS := check-rest check-plain check-commands check-clusters
+TIERS := test check $(RESTS) check-pinned check-gpu check-extended check-address check-thread
 .PHONY: $(TIERS) check-pytorch units warnings fuzzers fuzz bats lint bench quick-tools check-tools gpu-tools test-tools
 
 # The sources of unit tests mirror the tree; their programs share one directory.
@@ -105,11 +106,16 @@ CORE     = $(sort $(QUICK) $(PYTHON_UNITS) \
              plan/emulate plan/plan queue/queue run/ckpt run/control run/elastic run/fault script/launch \
              script/stop security/ownership sync/compress sync/ds_sync sync/server sync/shard sync/streaming) \
            $(patsubst %,tests/cluster/%.bats,command_plan elastic_hosts launch_hosts readme script_hosts))
+# CI runs the other bats files with the tag `address` only under the sanitizer, unless they test numerical code.
+PLAIN    = $(filter-out $(CORE) $(filter-out tests/cli/model/% tests/cli/sync/%,$(call tagged,address,$(SCRIPTS))),$(REGULAR))
 
 # Each tier selects test sources.
 test:           selected = $(if $(T),$(call named,$(T)),$(QUICK))
 check:          selected = $(CORE)
 check-rest:     selected = $(filter-out $(CORE),$(REGULAR))
+check-plain:    selected = $(PLAIN)
+check-commands: selected = $(filter-out tests/cluster/%,$(PLAIN))
+check-clusters: selected = $(filter tests/cluster/%,$(PLAIN))
 check-pinned:   selected = $(PYTHON_UNITS) $(SIMULATED) tests/extended/pytorch/fsdp.bats
 check-pinned:   export PYTHON = $(CURDIR)/build/pytorch/venv-pinned/bin/python
 check-gpu:      selected = $(SIMULATED)
@@ -137,7 +143,7 @@ $(TIERS):
 
 test: $(if $(T),,quick-tools)
 check: check-tools
-check-rest check-extended check-address check-thread: test-tools
+$(RESTS) check-extended check-address check-thread: test-tools
 check-pinned check-gpu check-extended check-pytorch: gpu-tools
 
 quick-tools:
