@@ -51,6 +51,8 @@ static const struct legend_row terms[] = {
 	{ "ring,", "ring, tree, ...", "allreduce algorithms: all ranks average in every step" },
 	{ "direct,", "direct", "allreduce in which each rank sums one slice for all others" },
 	{ "hierarchical", "hierarchical", "allreduce within each rack or group, then across them" },
+	{ "spanning_tree", "spanning_tree",
+	  "allreduce along a tree in which slow racks and hosts are leaves" },
 	{ "x", "ds_sync AxB", "ranks form an A by B grid, and average along one axis per step" },
 	{ " islands", "islands", "groups that stay together and sum their gradients exactly" },
 	{ " local,", "(N local, 1 ...)",

@@ -14,10 +14,16 @@ const struct coll_cost coll_cost_default = { .alpha_s = 50e-6,
 
 enum { LONG_BUCKET = 8 }; /* round trips; a bucket that takes so long is sent alone */
 
+/* Pipelines must be deep enough for the faster pattern of traffic. */
+static double least_beta_s(const struct coll_cost *cost)
+{
+	return cost->ring_beta_s > 0 ? fmin(cost->beta_s, cost->ring_beta_s) : cost->beta_s;
+}
+
 size_t coll_cost_window(const struct coll_cost *cost)
 {
 	double least = cost->alpha_s >= COST_FAR_S ? COST_FAR_BYTES_PER_S : 0;
-	double bytes = 4 * fmax(cost->alpha_s, WAKE_S) * fmax(1 / cost->beta_s, least);
+	double bytes = 4 * fmax(cost->alpha_s, WAKE_S) * fmax(1 / least_beta_s(cost), least);
 
 	return cost->one_host ? 0 : (size_t)fmin(bytes, COST_WINDOW_MAX);
 }
@@ -26,7 +32,7 @@ size_t coll_cost_window(const struct coll_cost *cost)
  * below a tenth of its transfer time, and to fill the window with COST_DEPTH_MAX messages. */
 size_t coll_cost_segment(const struct coll_cost *cost)
 {
-	double bytes = fmax(10 * cost->message_s / cost->beta_s,
+	double bytes = fmax(10 * cost->message_s / least_beta_s(cost),
 			    (double)coll_cost_window(cost) / COST_DEPTH_MAX);
 
 	return bytes >= COST_SEGMENT_MAX
@@ -34,11 +40,20 @@ size_t coll_cost_segment(const struct coll_cost *cost)
 		       : (size_t)(bytes / COST_SEGMENT_MIN + 1) * COST_SEGMENT_MIN;
 }
 
+/* Each edge delays the sum by one segment, so a vector needs many. */
+size_t coll_cost_tree_segment(size_t bytes)
+{
+	const size_t unit = 4 << 10, segments = 128;
+
+	return numbers_min(bytes,
+			   numbers_min((bytes / segments / unit + 1) * unit, COST_SEGMENT_MAX));
+}
+
 /* n - 1 steps that add, n - 1 that copy, with a slice each. Additions overlap with transfers. */
 double coll_cost_ring(const struct coll_cost *cost, int n, size_t bytes)
 {
 	double slice = (double)bytes / n, steps = n - 1;
-	double beta_s = cost->ring_beta_s > 0 ? cost->ring_beta_s : cost->beta_s;
+	double beta_s = cost->ring_beta_s > 0 && n > 2 ? cost->ring_beta_s : cost->beta_s;
 
 	return 2 * steps * (cost->alpha_s + slice * beta_s);
 }

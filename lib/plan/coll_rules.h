@@ -17,9 +17,10 @@ enum coll_algorithm {
 	COLL_RING,
 	COLL_HALVING_DOUBLING,
 	COLL_TREE,
-	COLL_DIRECT,	  /* slices directly to their owners, sums directly back */
-	COLL_FLAT,	  /* an allgather of whole vectors */
-	COLL_HIERARCHICAL /* within the parts of the group, then across them */
+	COLL_DIRECT,	   /* slices directly to their owners, sums directly back */
+	COLL_FLAT,	   /* an allgather of whole vectors */
+	COLL_HIERARCHICAL, /* within the parts of the group, then across them */
+	COLL_SPANNING_TREE /* pipelined along the tree of a plan */
 };
 
 struct coll_cost {
@@ -28,9 +29,9 @@ struct coll_cost {
 	double message_s; /* CPU overhead within alpha_s, paid for each of several concurrent
 			     messages */
 	bool one_host;	  /* no network links; all members share the same CPUs */
-	/* On long paths, beta_s applies to sending to all members at once, and this field to
-	 * sending to a single member. They differ with per-pair limits or a shared uplink. 0: same
-	 * as beta_s. */
+	/* On long or planned paths, beta_s applies to sending to all members at once, and this
+	 * field to sending to a single member. They differ with per-pair limits or a shared uplink.
+	 * 0: same as beta_s. */
 	double ring_beta_s;
 	double stream_bytes; /* minimum net_stream_bytes of the members; 0: use all connections */
 };
@@ -58,6 +59,8 @@ int coll_cost_fanout(const struct coll_cost *cost, int n, size_t bytes, size_t s
 size_t coll_cost_window(const struct coll_cost *cost);
 /* Returns the segment size in bytes for long transfers. */
 size_t coll_cost_segment(const struct coll_cost *cost);
+/* Returns the segment size of COLL_SPANNING_TREE for a vector, both in bytes. */
+size_t coll_cost_tree_segment(size_t bytes);
 /* Returns the number of batches in which to send `count` floats that take `float_s` each, or 0 to
  * send each bucket of at least `bucket` floats separately. */
 size_t coll_cost_batches(const struct coll_cost *cost, double float_s, double count, double bucket);

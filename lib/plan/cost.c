@@ -4,8 +4,11 @@
 #include <math.h>
 #include <string.h>
 
+#include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/plan/cost_stage.h"
 #include "lib/plan/cost_work.h"
+#include "lib/plan/spanning_tree.h"
 
 /* An allgather of whole vectors in rounds of doubling distance, as in coll_flat. */
 static void run_doubling_gather(struct cost_total *total, const struct partition *groups,
@@ -188,6 +191,44 @@ struct cost cost_hierarchical(const struct cost_env *env, const struct partition
 	return cost_total_end(&total, 2 * (size - 1) * slice + across);
 }
 
+/* On fast links, the work of the rank with the most edges limits the many small messages. */
+struct cost cost_spanning_tree(const struct cost_env *env, const int *parents)
+{
+	struct cost_total total = cost_total_new(env, 1, 2 * env->world);
+	double segment = (double)coll_cost_tree_segment((size_t)env->bytes), sent = 0;
+
+	for (int rank = 0; rank < env->world; rank++)
+		sent = fmax(sent, spanning_tree_degree(parents, env->world, rank) * env->bytes);
+	cost_add_trees(&total, parents, 2, segment);
+	total.in_stage->least = sent * (COST_ROUND_S / fmax(segment, 1) + COST_ADD_S);
+	cost_run_stage(&total);
+	return cost_total_end(&total, sent);
+}
+
+struct cost cost_broadcast(const struct cost_env *env, const struct partition *partition)
+{
+	struct cost_total total = cost_total_new(env, 1, env->world);
+	struct coll_cost known = cost_of_ranks(&env->measured);
+	SCOPED_FREE int *parents = xcalloc((size_t)env->world, sizeof(*parents));
+	size_t segment = coll_cost_segment(&known);
+	const int *ranks = partition->ranks;
+	double sent = 0;
+
+	PARTITION_GROUPS (partition, g, ranks) {
+		int fanout =
+			coll_cost_fanout(&known, partition->sizes[g], (size_t)env->bytes, segment);
+
+		parents[ranks[0]] = ranks[0];
+		for (int i = 1; i < partition->sizes[g]; i++) {
+			parents[ranks[i]] = ranks[(i - 1) / fanout];
+			sent = fmax(sent, fanout * env->bytes);
+		}
+	}
+	cost_add_trees(&total, parents, 1, fmin((double)segment, env->bytes));
+	cost_run_stage(&total);
+	return cost_total_end(&total, sent);
+}
+
 /* Predicts the choices that ranks make when they run, by the rules of coll_rules.h. */
 
 /* Seconds for each byte that a rank sends. */
@@ -196,30 +237,32 @@ static double seconds_per_byte(struct cost cost)
 	return (cost.seconds - cost.latency_s) / cost.bytes_sent;
 }
 
-struct cost_measured cost_measure(const struct cost_env *env, const struct partition *all)
+struct cost_measured cost_measure(const struct cost_env *env, const struct partition *groups)
 {
 	struct cost_measured measured = { 0 };
 	struct cost_env brief = *env;
-	int n = env->world;
+	const int *ranks = groups->ranks;
+	int n = cost_largest_group(groups);
 	double longest_s;
 
 	brief.brief = true;
 	brief.bytes = COST_WINDOW_MAX;
 	if (n == 1)
 		return measured;
-	for (int i = 0; i < n; i++)
-		measured.alpha_s =
-			fmax(measured.alpha_s, cost_latency(env, env->host_of[all->ranks[i]],
-							    env->host_of[all->ranks[(i + 1) % n]]));
-	measured.beta_s = measured.ring_beta_s = seconds_per_byte(cost_ring(&brief, all));
+	PARTITION_GROUPS (groups, g, ranks)
+		for (int i = 0, size = groups->sizes[g]; i < size; i++)
+			measured.alpha_s =
+				fmax(measured.alpha_s,
+				     cost_message(env, ranks[i], ranks[(i + 1) % size], 0));
+	measured.ring_beta_s = seconds_per_byte(cost_ring(&brief, groups));
 	brief.measured = (struct cost_measured){ 0 }; /* all ranks send to all others at once */
+	measured.beta_s = seconds_per_byte(cost_flat(&brief, groups));
 	brief.bytes = 0;
-	longest_s = cost_flat(&brief, all).seconds - (n - 2) * COST_MESSAGE_S;
-	if (longest_s < COST_KNOWN_S)
-		return measured;
-	brief.bytes = COST_WINDOW_MAX;
-	measured.alpha_s = longest_s;
-	measured.beta_s = seconds_per_byte(cost_flat(&brief, all));
+	longest_s = cost_flat(&brief, groups).seconds - (n - 2) * COST_MESSAGE_S;
+	if (longest_s >= COST_KNOWN_S)
+		measured.alpha_s = longest_s;
+	else
+		measured.beta_s = fmax(measured.beta_s, measured.ring_beta_s);
 	return measured;
 }
 

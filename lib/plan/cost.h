@@ -18,6 +18,10 @@ void cost_ring_bytes(const struct cost_env *env, const struct partition *partiti
 /* Reduce-scatter within each group, allreduce of each slice across groups, allgather within groups.
  */
 struct cost cost_hierarchical(const struct cost_env *env, const struct partition *partition);
+/* Allreduce of all ranks along a tree of spanning_tree.h. */
+struct cost cost_spanning_tree(const struct cost_env *env, const int *parents);
+/* Broadcast from the first rank of each group. */
+struct cost cost_broadcast(const struct cost_env *env, const struct partition *partition);
 
 /* Cost of summing compressed payloads. COST_CHOSEN selects the cheapest algorithm. */
 struct cost cost_opaque(const struct cost_env *env, const struct partition *partition,
@@ -27,8 +31,8 @@ struct cost cost_across(const struct cost_env *env, const struct partition *part
 /* Differences to a reference, sent by each member to all others. */
 struct cost cost_differences(const struct cost_env *env, const struct partition *partition);
 
-/* Computes the network parameters for all ranks, in the order of the single group `all`. */
-struct cost_measured cost_measure(const struct cost_env *env, const struct partition *all);
+/* Computes the network parameters for the slowest of the groups, in their order. */
+struct cost_measured cost_measure(const struct cost_env *env, const struct partition *groups);
 /* The algorithm that n ranks choose for an allreduce of `bytes`; not always the fastest. */
 enum coll_algorithm cost_choose(const struct cost_measured *measured, int n, double bytes);
 /* Number of successive exchanges in which a step sends its `buckets` of gradients. */

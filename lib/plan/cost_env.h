@@ -40,9 +40,7 @@ struct cost_factors {
 	double product_flops, basis_flops; /* with the gradient, and to orthonormalise */
 };
 
-/* Latency above which ranks take the network parameters from the plan, because their own short
- * measurement is noisy on such links. On faster links their measurement also reflects their CPUs,
- * but covers only a ring. */
+/* Latency from which the longest path counts, and several paths may be faster than one. */
 #define COST_KNOWN_S 1e-3
 
 /* Network parameters by which ranks choose algorithms and batch sizes. */
@@ -58,6 +56,14 @@ static inline struct coll_cost cost_of_ranks(const struct cost_measured *measure
 				   .beta_s = measured->beta_s,
 				   .message_s = COST_MESSAGE_S,
 				   .ring_beta_s = measured->ring_beta_s };
+}
+
+/* Returns the cost within islands. Links do not describe those within a host. */
+static inline struct cost_measured cost_or_default(struct cost_measured measured)
+{
+	if (measured.beta_s > 0)
+		return measured;
+	return (struct cost_measured){ coll_cost_default.alpha_s, coll_cost_default.beta_s };
 }
 
 /* Ranks on hosts. All borrowed. */

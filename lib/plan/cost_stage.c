@@ -44,6 +44,13 @@ static double rate_of(const struct cost_env *env, struct flow_hop hop)
 			  : links_rate(env->links, hop.from, hop.to);
 }
 
+double cost_message(const struct cost_env *env, int from, int to, double bytes)
+{
+	struct flow_hop hop = { env->host_of[from], env->host_of[to] };
+
+	return cost_latency(env, hop.from, hop.to) + fmax(bytes / rate_of(env, hop), 0);
+}
+
 static struct flow *add_flow(struct cost_total *total, int group, double bytes)
 {
 	struct cost_stage *stage = &total->stage;
@@ -217,6 +224,34 @@ void cost_add_gathers(struct cost_total *total, const struct partition *rings, d
 	PARTITION_GROUPS (rings, g, ranks)
 		add_ring(total, g % total->groups, ranks, rings->sizes[g], 1,
 			 (rings->sizes[g] - 1) * bytes);
+}
+
+/* The first segment travels the longest path, and the others follow at the rate of the flow. */
+void cost_add_trees(struct cost_total *total, const int *parents, int passes, double segment)
+{
+	const struct cost_env *env = total->env;
+	SCOPED_FREE int *children = xcalloc((size_t)env->world, sizeof(*children));
+	struct flow *flow = NULL;
+
+	for (int rank = 0; rank < env->world; rank++)
+		if (parents[rank] != rank)
+			children[parents[rank]]++;
+	for (int rank = 0; rank < env->world; rank++) {
+		double path_s = 0;
+
+		if (parents[rank] == rank)
+			continue;
+		if (!flow)
+			flow = add_flow(total, 0, env->bytes);
+		add_hop(total, flow, parents[rank], rank);
+		if (passes == 2)
+			add_hop(total, flow, rank, parents[rank]);
+		for (int at = rank; parents[at] != at; at = parents[at])
+			path_s += cost_message(env, parents[at], at, at == rank ? 0 : segment) +
+				  (passes - 1) * cost_message(env, at, parents[at], segment) +
+				  passes * children[parents[at]] * COST_ROUND_S;
+		cost_wait_for(total, 0, path_s * ceil(env->bytes / COST_WINDOW_MAX));
+	}
 }
 
 int cost_largest_group(const struct partition *partition)

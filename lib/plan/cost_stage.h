@@ -46,6 +46,9 @@ void cost_add_rings(struct cost_total *total, const struct partition *rings, int
 		    double bytes);
 /* Like cost_add_rings, for an allgather of `bytes` from each member. */
 void cost_add_gathers(struct cost_total *total, const struct partition *rings, double bytes);
+/* Adds a pipeline of env->bytes along the trees `parents` [world], in messages of `segment` bytes:
+ * from the roots (1 pass), or to them and back (2 passes). It belongs to group 0. */
+void cost_add_trees(struct cost_total *total, const int *parents, int passes, double segment);
 /* Adds a single message between two ranks of a group. */
 void cost_add_message(struct cost_total *total, int group, int from, int to, double bytes);
 /* Runs the added flows; the next stage is empty. */
@@ -64,6 +67,8 @@ void cost_run_phases(struct cost_total *total, const struct partition *groups,
 
 /* Latency of the first byte of a message between two hosts. */
 double cost_latency(const struct cost_env *env, int from, int to);
+/* Time of a message between two ranks, without other traffic. */
+double cost_message(const struct cost_env *env, int from, int to, double bytes);
 int cost_largest_group(const struct partition *partition);
 /* Rings across the groups: ring j has rank j of each. Ranks of smaller groups are in several
  * rings. */

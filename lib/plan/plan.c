@@ -9,12 +9,18 @@
 #include "lib/base/fields.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 
 static const char *const kind_names[] = {
-	[PLAN_RING] = "ring",	    [PLAN_HALVING_DOUBLING] = "halving_doubling",
-	[PLAN_TREE] = "tree",	    [PLAN_HIERARCHICAL] = "hierarchical",
-	[PLAN_DS_SYNC] = "ds_sync", [PLAN_LOCAL_SGD] = "local_sgd",
-	[PLAN_DIRECT] = "direct",   [PLAN_FLAT] = "flat",
+	[PLAN_RING] = "ring",
+	[PLAN_HALVING_DOUBLING] = "halving_doubling",
+	[PLAN_TREE] = "tree",
+	[PLAN_HIERARCHICAL] = "hierarchical",
+	[PLAN_DS_SYNC] = "ds_sync",
+	[PLAN_LOCAL_SGD] = "local_sgd",
+	[PLAN_DIRECT] = "direct",
+	[PLAN_FLAT] = "flat",
+	[PLAN_SPANNING_TREE] = "spanning_tree",
 };
 
 /* The stored order is: kind, cost_fields, exact_after, mixing_fields, network_fields, schedule. */
@@ -27,6 +33,7 @@ static const struct field cost_fields[] = {
 	JSON_FIELD(plan, codec_s, "codec_s"),
 	JSON_FIELD(plan, factor, "step_factor", .fallback = 1),
 	JSON_FIELD(plan, islands, "islands", .optional = true),
+	JSON_FIELD(plan, automatic, "automatic", .optional = true),
 	{ 0 },
 };
 
@@ -88,7 +95,16 @@ struct json *plan_json(const struct plan *plan)
 	fields_add_json(json, mixing_fields, plan);
 	if (plan->network.alpha_s > 0)
 		fields_add_json(json, network_fields, &plan->network);
+	if (plan->inside.alpha_s > 0)
+		fields_add_json(json_add_object(json, "inside"), network_fields, &plan->inside);
 	json_add(json, "schedule", schedule_json(&plan->schedule));
+	if (plan->parents) {
+		struct json *parents = json_array_new();
+
+		for (int rank = 0; rank < plan->schedule.world; rank++)
+			json_add_count(parents, NULL, (uint64_t)plan->parents[rank]);
+		json_add(json, "parents", parents);
+	}
 	return json;
 }
 
@@ -110,6 +126,36 @@ static bool is_usable(const struct cost_measured *network)
 	       isfinite(network->alpha_s + network->beta_s + network->ring_beta_s);
 }
 
+static struct cost_measured network_from_json(const struct json *json)
+{
+	struct cost_measured network = { 0 };
+
+	fields_get_json(&network, network_fields, json);
+	return is_usable(&network) ? network : (struct cost_measured){ 0 };
+}
+
+/* Returns NULL unless all ranks lead to one root. */
+static int *parents_from_json(const struct json *json, int world)
+{
+	SCOPED_FREE int *parents = xcalloc((size_t)world, sizeof(*parents));
+	int root = -1;
+
+	for (int rank = 0; rank < world; rank++) {
+		uint64_t parent = json_count(json_at(json, (size_t)rank), UINT64_MAX);
+
+		if (parent >= (uint64_t)world)
+			return NULL;
+		parents[rank] = (int)parent;
+		if (parents[rank] == rank)
+			root = rank;
+	}
+	for (int rank = 0; rank < world; rank++)
+		for (int at = rank, edges = 0; at != root; at = parents[at])
+			if (++edges == world)
+				return NULL;
+	return TAKE(parents);
+}
+
 int plan_from_json(struct plan *out, const struct json *json, struct error *err)
 {
 	struct plan plan = { 0 };
@@ -118,11 +164,17 @@ int plan_from_json(struct plan *out, const struct json *json, struct error *err)
 		return -1;
 	if (schedule_from_json(&plan.schedule, json_get(json, "schedule"), err) < 0)
 		return error_prefix(err, "plan");
+	if (plan.kind == PLAN_SPANNING_TREE) {
+		plan.parents = parents_from_json(json_get(json, "parents"), plan.schedule.world);
+		if (!plan.parents) {
+			plan_release(&plan);
+			return error_set(err, "plan: 'parents' is not a tree of all ranks");
+		}
+	}
 	fields_get_json(&plan, cost_fields, json);
 	fields_get_json(&plan, mixing_fields, json);
-	fields_get_json(&plan.network, network_fields, json);
-	if (!is_usable(&plan.network))
-		plan.network = (struct cost_measured){ 0 };
+	plan.network = network_from_json(json);
+	plan.inside = network_from_json(json_get(json, "inside"));
 	plan.exact_after = schedule_exact_after(&plan.schedule);
 	if (plan.kind == PLAN_HIERARCHICAL)
 		plan.exact_after = 1;
@@ -155,7 +207,11 @@ const struct plan *plan_best_ring(const struct plan_list *list)
 
 void plan_copy(struct plan *to, const struct plan *from)
 {
+	size_t bytes = (size_t)from->schedule.world * sizeof(*from->parents);
+
 	*to = *from;
+	if (from->parents)
+		to->parents = memcpy(xmalloc(bytes), from->parents, bytes);
 	to->name = xstrdup(from->name);
 	to->bottleneck = xstrdup(from->bottleneck);
 	schedule_copy(&to->schedule, &from->schedule);
@@ -163,6 +219,7 @@ void plan_copy(struct plan *to, const struct plan *from)
 
 void plan_release(struct plan *plan)
 {
+	free(plan->parents);
 	free(plan->name);
 	free(plan->bottleneck);
 	schedule_release(&plan->schedule);

@@ -20,15 +20,16 @@ enum plan_kind {
 	PLAN_FLAT,	       /* bsp; every rank sends its whole vector to all others */
 	PLAN_HALVING_DOUBLING, /* bsp; ranks in the best order */
 	PLAN_TREE,
-	PLAN_HIERARCHICAL, /* bsp; within groups, then across them */
-	PLAN_DS_SYNC,	   /* weights averaged in groups that change from step to step */
-	PLAN_LOCAL_SGD	   /* periodic global average; listed for comparison, never chosen */
+	PLAN_HIERARCHICAL,  /* bsp; within groups, then across them */
+	PLAN_SPANNING_TREE, /* bsp; pipelined along `parents` */
+	PLAN_DS_SYNC,	    /* weights averaged in groups that change from step to step */
+	PLAN_LOCAL_SGD	    /* periodic global average; listed for comparison, never chosen */
 };
 
 struct plan {
 	enum plan_kind kind;
 	bool compressed; /* compressed messages; if hierarchical, only those across groups */
-	bool automatic;	 /* bsp runs this algorithm with `allreduce: auto`, in this order */
+	bool automatic;	 /* COLL_AUTO runs this algorithm, given `network` */
 	/* Only for `sync.order: given`, and as a baseline. No other plan depends on the order of
 	 * the hosts. */
 	bool on_request;
@@ -37,6 +38,7 @@ struct plan {
 	bool islands;
 	char *name;		  /* "ring, given order", "ds_sync 2x2x2, rack-major"; owned */
 	struct schedule schedule; /* bsp: a single phase, one group unless hierarchical */
+	int *parents;		  /* [world] see spanning_tree.h; owned; NULL for other kinds */
 	double step_s, compute_s; /* predicted */
 	double comm_s;		  /* total communication; step_s includes only the exposed part */
 	double tail_s;		  /* part of comm_s that no computation can hide */
@@ -48,6 +50,7 @@ struct plan {
 				     exact in every step */
 	double bytes_sent;	  /* per step: maximum over ranks, mean over phases */
 	struct cost_measured network; /* for the ranks' algorithm choice; zero: they measure it */
+	struct cost_measured inside;  /* likewise within islands; zero: the default */
 	char *bottleneck;	      /* "rack1.up, 200 Mbit/s, crossed by 2 flows"; owned */
 };
 

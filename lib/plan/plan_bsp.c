@@ -4,7 +4,9 @@
 #include <stdlib.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/plan/plan_draft.h"
+#include "lib/plan/spanning_tree.h"
 
 /* An allreduce algorithm of bsp. */
 struct way {
@@ -18,7 +20,14 @@ static struct cost cost_chosen(const struct cost_env *env, const struct partitio
 	return cost_opaque(env, partition, COST_CHOSEN);
 }
 
-enum { RING, DIRECT, FLAT, HALVING_DOUBLING, TREE, HIERARCHICAL, OPAQUE, ACROSS };
+static struct cost cost_spanning(const struct cost_env *env, const struct partition *all)
+{
+	SCOPED_FREE int *parents = spanning_tree_new(env, all->ranks);
+
+	return cost_spanning_tree(env, parents);
+}
+
+enum { RING, DIRECT, FLAT, HALVING_DOUBLING, TREE, HIERARCHICAL, SPANNING, OPAQUE, ACROSS };
 static const struct way ways[] = {
 	[RING] = { PLAN_RING, cost_ring, false, "" },
 	[DIRECT] = { PLAN_DIRECT, cost_direct, false, "" },
@@ -26,6 +35,7 @@ static const struct way ways[] = {
 	[HALVING_DOUBLING] = { PLAN_HALVING_DOUBLING, cost_halving_doubling, false, "" },
 	[TREE] = { PLAN_TREE, cost_tree, false, "" },
 	[HIERARCHICAL] = { PLAN_HIERARCHICAL, cost_hierarchical, false, "" },
+	[SPANNING] = { PLAN_SPANNING_TREE, cost_spanning, false, "" },
 	[OPAQUE] = { PLAN_RING, cost_chosen, true, ", compressed" },
 	[ACROSS] = { PLAN_HIERARCHICAL, cost_across, true, ", compressed across" },
 };
@@ -196,6 +206,20 @@ static void add_groups(struct plan_draft *draft, const struct way *way)
 	add_grouped(draft, way, partition_cut(world, ring, world / best), of);
 }
 
+/* The order of the best ring remains for the other collectives. */
+static void add_spanning_tree(struct plan_draft *draft)
+{
+	const struct plan_order *order = &draft->orders[ORDER_BEST];
+	const struct way *way = &ways[SPANNING];
+	struct cost_env batch = draft->cost;
+	struct plan plan =
+		plan_of(draft, way, schedule_flat(batch.world, order->ranks), order->name);
+
+	batch.bytes /= batches_of(draft, way);
+	plan.parents = spanning_tree_new(&batch, order->ranks);
+	plan_list_add(draft->out, &plan);
+}
+
 void plan_add_bsp(struct plan_draft *draft, bool compressed)
 {
 	const struct plan_order *best = &draft->orders[ORDER_BEST];
@@ -210,5 +234,7 @@ void plan_add_bsp(struct plan_draft *draft, bool compressed)
 		add_rounds(draft, &ways[HALVING_DOUBLING]);
 		add_rounds(draft, &ways[TREE]);
 	}
+	if (!compressed && draft->env->world <= SPANNING_TREE_RANKS)
+		add_spanning_tree(draft);
 	add_groups(draft, &ways[compressed ? ACROSS : HIERARCHICAL]);
 }

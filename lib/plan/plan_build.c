@@ -258,15 +258,17 @@ static struct cost_codec codec_of(const struct plan_env *env)
 	return codec;
 }
 
-/* Passes the figures of long links on to the ranks, unless some are only assumed. */
+/* Passes the network parameters on to the ranks, unless some are only assumed. */
 static void set_networks(const struct plan_draft *draft)
 {
-	if (draft->cost.measured.alpha_s < COST_KNOWN_S || draft->out->unmeasured > 0)
+	if (draft->out->unmeasured > 0)
 		return;
 	for (size_t i = 0; i < draft->out->count; i++) {
 		struct plan *plan = &draft->out->plans[i];
 
 		plan->network = plan->on_request ? draft->given_network : draft->cost.measured;
+		if (plan->islands || plan->kind == PLAN_HIERARCHICAL)
+			plan->inside = cost_measure(&draft->cost, &plan->schedule.phase[0]);
 	}
 }
 

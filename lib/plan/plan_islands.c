@@ -19,19 +19,18 @@ static struct islands_cost price(const struct plan_draft *draft, const struct pa
 				 bool compressed)
 {
 	struct partition leaders = partition_leaders(islands, draft->env->world);
-	struct islands_cost cost = { .within = cost_auto(&draft->cost, islands) };
-	const struct coll_cost *inside = &coll_cost_default; /* islands do not measure their own */
-	int size = cost_largest_group(islands);
-	size_t bytes = (size_t)draft->cost.bytes;
-	int fanout = coll_cost_fanout(inside, size, bytes, coll_cost_segment(inside));
-	double share = coll_cost_best(inside, size, bytes) == COLL_FLAT ? 1 : 2.0 / size;
+	struct cost_env inside = draft->cost;
+	struct islands_cost cost;
+	struct cost broadcast;
 
-	cost.within.bytes_sent = (size - 1) * share * draft->cost.bytes;
+	inside.measured = cost_or_default(cost_measure(&inside, islands));
+	cost.within = cost_auto(&inside, islands);
+	broadcast = cost_broadcast(&inside, islands);
 	cost.across = compressed ? cost_opaque(&draft->cost, &leaders, COST_CHOSEN)
 				 : cost_auto(&draft->cost, &leaders);
 	/* The broadcast includes the compression error. */
-	cost.across.seconds += (1 + compressed) * cost.within.seconds;
-	cost.across.bytes_sent += size > 1 ? (1 + compressed) * fanout * draft->cost.bytes : 0;
+	cost.across.seconds += (1 + compressed) * broadcast.seconds;
+	cost.across.bytes_sent += (1 + compressed) * broadcast.bytes_sent;
 	partition_release(&leaders);
 	return cost;
 }

@@ -19,11 +19,13 @@
 #include "runtime/coll/coll_flow.h"
 #include "runtime/coll/coll_hierarchy.h"
 #include "runtime/coll/coll_shared.h"
+#include "runtime/coll/coll_spanning.h"
 #include "runtime/coll/group.h"
 #include "runtime/transport/transport.h"
 
-const char *const coll_algorithm_names[] = { "auto",   "ring", "halving_doubling", "tree",
-					     "direct", "flat", "hierarchical",	   NULL };
+const char *const coll_algorithm_names[] = { "auto",	     "ring",	      "halving_doubling",
+					     "tree",	     "direct",	      "flat",
+					     "hierarchical", "spanning_tree", NULL };
 
 enum {
 	BARRIER_LATENCIES = 4
@@ -228,9 +230,13 @@ int coll_allreduce(struct net *net, const struct group *group, enum coll_algorit
 		   float *x, size_t count, struct error *err)
 {
 	static int (*const run[])(const struct coll_call *, float *, size_t, struct error *) = {
-		[COLL_RING] = coll_ring, [COLL_HALVING_DOUBLING] = halving_doubling,
-		[COLL_TREE] = coll_tree, [COLL_DIRECT] = coll_direct,
-		[COLL_FLAT] = coll_flat, [COLL_HIERARCHICAL] = coll_hierarchical,
+		[COLL_RING] = coll_ring,
+		[COLL_HALVING_DOUBLING] = halving_doubling,
+		[COLL_TREE] = coll_tree,
+		[COLL_DIRECT] = coll_direct,
+		[COLL_FLAT] = coll_flat,
+		[COLL_HIERARCHICAL] = coll_hierarchical,
+		[COLL_SPANNING_TREE] = coll_spanning,
 	};
 	const struct coll_cost *cost = coll_cost_of(group);
 	struct coll_call call = { .net = net, .group = group, .kind = COLL_ALLREDUCE };
@@ -239,6 +245,8 @@ int coll_allreduce(struct net *net, const struct group *group, enum coll_algorit
 		return 0;
 	if (algorithm == COLL_HIERARCHICAL && !group->parts)
 		algorithm = COLL_RING;
+	if (algorithm == COLL_SPANNING_TREE && !group->parents)
+		algorithm = COLL_AUTO;
 	if (algorithm == COLL_AUTO && coll_channel_serves(net, group))
 		return coll_shared_phases(net, group, COLL_SCATTERS | COLL_GATHERS, x, count, err);
 	if (algorithm == COLL_AUTO)

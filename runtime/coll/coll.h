@@ -12,7 +12,7 @@
  *
  * COLL_RING, COLL_DIRECT, COLL_FLAT and shared memory collectives all use this order, and COLL_AUTO
  * chooses only among them. Results therefore do not depend on the transport, rank placement or
- * measurements, except for NaN payloads. COLL_HALVING_DOUBLING, COLL_TREE and COLL_HIERARCHICAL use
+ * measurements, except for NaN payloads. COLL_HALVING_DOUBLING, COLL_HIERARCHICAL and the trees use
  * different orders. With two members, all algorithms agree.
  */
 #ifndef DSTRAIN_RUNTIME_COLL_COLL_H

@@ -34,9 +34,8 @@ enum {
 	FAR_FIRST = 16 << 10, /* bytes that a member sends in the first round on long paths */
 	FAR_LARGEST = COST_WINDOW_MAX / 4
 };
-static const double ENOUGH_S = 10e-3;	/* duration of a message that shows the bandwidth */
-static const double DOUBTFUL_S = 12e-3; /* latency below which a busy CPU may be the cause */
-static const double QUICK_S = 1e-3;	/* latency above which chains are shorter */
+static const double ENOUGH_S = 10e-3; /* duration of a message that shows the bandwidth */
+static const double QUICK_S = 1e-3;   /* latency above which chains are shorter */
 
 struct measurement {
 	struct net *net;
@@ -141,7 +140,7 @@ static int time_fanout(struct measurement *m, int peers, size_t bytes, double al
 static int time_far_latency(struct measurement *m, double *seconds, struct error *err)
 {
 	*seconds = INFINITY;
-	for (int i = 0; i < TRIES || (i < DOUBTFUL_TRIES && *seconds < DOUBTFUL_S); i++) {
+	for (int i = 0; i < TRIES || (i < DOUBTFUL_TRIES && *seconds < COLL_DOUBTFUL_S); i++) {
 		double took;
 
 		if (time_fanout(m, m->group->count - 1, 0, INFINITY, &took, err) < 0)

@@ -7,6 +7,8 @@
 struct error;
 struct net;
 
+#define COLL_DOUBTFUL_S 12e-3 /* latency below which a busy CPU may be the cause */
+
 /*
  * A collective that gives all members the cost of the slowest path. Takes a few milliseconds on a
  * local network, and 8 to 25 round trips on long paths, depending on `most`, the size in bytes of

@@ -2,6 +2,7 @@
 #include "runtime/coll/coll_volume.h"
 
 #include "lib/base/slice.h"
+#include "lib/plan/spanning_tree.h"
 #include "runtime/coll/coll_channel.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/coll/coll_hierarchy.h"
@@ -64,6 +65,8 @@ uint64_t coll_allreduce_volume(const struct net *net, const struct group *group,
 		return 0;
 	if (algorithm == COLL_HIERARCHICAL && group->parts)
 		return coll_hierarchical_volume(net, group, count);
+	if (algorithm == COLL_SPANNING_TREE && !group->parents)
+		algorithm = COLL_AUTO;
 	if (algorithm == COLL_AUTO && coll_channel_serves(net, group))
 		algorithm = coll_shared_is_flat(count) ? COLL_FLAT : COLL_DIRECT;
 	if (algorithm == COLL_AUTO)
@@ -71,6 +74,9 @@ uint64_t coll_allreduce_volume(const struct net *net, const struct group *group,
 	switch (algorithm) {
 	case COLL_HALVING_DOUBLING: return halving_doubling(group, count);
 	case COLL_TREE: return tree(group, count);
+	case COLL_SPANNING_TREE:
+		return bytes_of(count) * spanning_tree_degree(group->parents, group->count,
+							      group->ranks[group->index]);
 	case COLL_FLAT: return to_others(group, bytes_of(count));
 	case COLL_DIRECT:
 		return coll_reduce_scatter_volume(group, count) +

@@ -14,6 +14,7 @@ struct group {
 	uint64_t id;		      /* groups in use at the same time need different ids */
 	const struct coll_cost *cost; /* message cost, the same on every member; NULL: default */
 	struct coll_parts *parts;     /* for COLL_HIERARCHICAL; NULL falls back to a ring */
+	const int *parents; /* [count] by rank, for COLL_SPANNING_TREE; NULL: COLL_AUTO instead */
 };
 
 /* The ranks 0 .. world-1 as group 0. The caller provides the array ranks[world]. */

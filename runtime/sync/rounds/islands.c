@@ -47,6 +47,12 @@ struct islands islands_new(enum islands_kind kind, const struct sync_env *env)
 	int *first;
 
 	own->id = BROADCASTS;
+	if (islands_planned(kind, env) && env->plan->inside.beta_s > 0) {
+		struct coll_cost *inside = sync_own(env, xmalloc(sizeof(*inside)));
+
+		*inside = cost_of_ranks(&env->plan->inside);
+		own->cost = inside;
+	}
 	own->index = partition_group(&islands.partition, world->ranks[world->index], &own->ranks,
 				     &own->count);
 	first = sync_own(env, xcalloc((size_t)islands.partition.groups, sizeof(*first)));
