@@ -162,7 +162,7 @@ static void explain_compression(struct planning *out, const struct job *job,
 				const struct plan_list *list, const struct plan *chosen)
 {
 	const struct sync_strategy *strategy = job_strategy(job);
-	struct sync_wish wish = { &job->sync, &job->sync_params, false };
+	struct sync_wish wish = { &job->sync, &job->sync_params, .fastest = job_prefers_plan(job) };
 	const char *scheme = job_scheme(job);
 	const struct plan *dense = sync_choose(list, &wish);
 	SCOPED_FREE char *costs = NULL;

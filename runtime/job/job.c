@@ -93,10 +93,27 @@ bool job_wants_plan(const struct job *job)
 	return sync_wants_groups(&job->sync) || strategy->chosen_by_plan ||
 	       job->sync_params.order == SYNC_ORDER_PLANNED ||
 	       job->sync_params.allreduce == COLL_HIERARCHICAL ||
+	       job->sync_params.allreduce == COLL_SPANNING_TREE ||
 	       (strategy->planning.wants_plan && strategy->planning.wants_plan(job->sync.params)) ||
 	       (strategy->planning.wants_links &&
 		strategy->planning.wants_links(job->sync.params)) ||
 	       scheme_wants_links(job);
+}
+
+/* NCCL and the parts of a divided model have their own order. */
+bool job_prefers_plan(const struct job *job)
+{
+	const struct parallel_params *parallel = &job->parallel;
+
+	if (job->sync_params.order != SYNC_ORDER_AUTO || job->sync_params.allreduce != COLL_AUTO)
+		return false;
+	if (!job_kind(job)->synchronises || job_uses_nccl(job))
+		return false;
+	if (parallel->stages && strcmp(parallel->stages, "1") != 0)
+		return false;
+	if (parallel->tensor > 1 || parallel->shard != PARALLEL_SHARD_NONE)
+		return false;
+	return job_strategy(job)->planning.any_order && !sync_wants_groups(&job->sync);
 }
 
 const struct part *job_scheme_at(const struct job *job, size_t i)
@@ -152,13 +169,29 @@ const char *job_scheme(const struct job *job)
 		       : "compress.rules";
 }
 
-const struct plan *job_choose_plan(const struct job *job, const struct plan_list *list)
+static struct sync_wish wish_of(const struct job *job)
 {
-	struct sync_wish wish = { &job->sync, &job->sync_params, job_compresses(job) };
+	struct sync_wish wish = { &job->sync, &job->sync_params, job_compresses(job),
+				  .fastest = job_prefers_plan(job),
+				  .is_script = !job_kind(job)->model_is_known };
 
 	for (size_t i = 0; job_scheme_at(job, i); i++)
 		wish.needs_sums |= job_scheme_rounds_factors(job_scheme_at(job, i));
+	return wish;
+}
+
+const struct plan *job_choose_plan(const struct job *job, const struct plan_list *list)
+{
+	struct sync_wish wish = wish_of(job);
+
 	return sync_choose(list, &wish);
+}
+
+struct sync_params job_follow_plan(const struct job *job, const struct plan *plan)
+{
+	struct sync_wish wish = wish_of(job);
+
+	return sync_follow(plan, &wish);
 }
 
 bool job_shares_vary(const struct job *job)

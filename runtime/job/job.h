@@ -211,6 +211,9 @@ bool job_data_on_hosts(const struct job *job);
 
 /* Returns true if the job's strategy or compression needs a plan. */
 bool job_wants_plan(const struct job *job);
+/* Returns true if the job takes the fastest order and allreduce algorithm from a plan, provided
+ * that the links are known. */
+bool job_prefers_plan(const struct job *job);
 /* Returns the default scheme for i = 0, then the schemes of the rules, and NULL after the last. */
 const struct part *job_scheme_at(const struct job *job, size_t i);
 /* Returns the recipe key of job_scheme_at(job, i), and its location in *place. */
@@ -226,6 +229,8 @@ bool job_only_sums(const struct job *job);
 const char *job_scheme(const struct job *job);
 /* Returns the first plan in the list that the job can use, or NULL. */
 const struct plan *job_choose_plan(const struct job *job, const struct plan_list *list);
+/* Returns job->sync_params with the order and the algorithm under `plan`, which may be NULL. */
+struct sync_params job_follow_plan(const struct job *job, const struct plan *plan);
 
 /* Returns true if the ranks' shares of a batch are set after the loaders have been built. */
 bool job_shares_vary(const struct job *job);

@@ -137,6 +137,7 @@ int job_chosen(struct job *out, const struct job *job, const char *settings, str
 			 &problems);
 	if (settings_find(&given, "sync.allreduce"))
 		opt_read(sync_options, &given, "sync", &out->sync_params, &resolved, &problems);
+	out->sync_params.order = SYNC_ORDER_GIVEN; /* a decision has its own order */
 	out->sync_params.bucket_bytes = job->sync_params.bucket_bytes;
 	settings_report_unused(&given, &resolved, &problems);
 	sync_resolve(&out->sync);

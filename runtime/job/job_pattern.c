@@ -22,7 +22,8 @@ struct pattern job_pattern(const struct job *job, const struct plan *plan,
 			   const struct compress_network *network)
 {
 	const struct sync_strategy *strategy = job_strategy(job);
-	bool ordered = plan && job->sync_params.order == SYNC_ORDER_PLANNED;
+	struct sync_params params = job_follow_plan(job, plan);
+	bool ordered = params.order == SYNC_ORDER_PLANNED;
 	SCOPED(partition_release)
 	struct partition all =
 		partition_flat(network->world, ordered ? plan->schedule.phase[0].ranks : NULL);
@@ -42,13 +43,11 @@ struct pattern job_pattern(const struct job *job, const struct plan *plan,
 		strategy->planning.pattern(job->sync.params, &env, &pattern);
 	else if (strategy->async && !strategy->lockstep)
 		pattern_add_text(&pattern, 0, "each rank at its own pace");
-	else if (plan && plan->kind == PLAN_HIERARCHICAL &&
-		 job->sync_params.allreduce == COLL_HIERARCHICAL)
+	else if (plan && plan->kind == PLAN_HIERARCHICAL && params.allreduce == COLL_HIERARCHICAL)
 		add_plan(&pattern, plan);
 	else
 		pattern_add_groups(&pattern, 1, &all);
-	pattern.keeps_order =
-		strategy->only_sums && !ordered && job->sync_params.allreduce <= COLL_RING;
+	pattern.keeps_order = strategy->only_sums && !ordered && params.allreduce <= COLL_RING;
 	return pattern;
 }
 

@@ -14,6 +14,10 @@
 #include "runtime/sync/core/strategy.h"
 #include "runtime/sync/registry.h"
 
+/* Another sum changes the last digits of the results, so it must save more than the error of a
+ * measurement: this fraction of a step, and this time. */
+static const double LEAST_SAVING = 0.06, LEAST_SAVING_S = 1e-3;
+
 /* The strategy that follows each kind of plan. */
 static const struct candidate {
 	enum plan_kind kind;
@@ -26,6 +30,7 @@ static const struct candidate {
 	{ PLAN_HALVING_DOUBLING, "bsp", COLL_HALVING_DOUBLING },
 	{ PLAN_TREE, "bsp", COLL_TREE },
 	{ PLAN_HIERARCHICAL, "bsp", COLL_HIERARCHICAL },
+	{ PLAN_SPANNING_TREE, "bsp", COLL_SPANNING_TREE },
 	{ PLAN_DS_SYNC, "ds_sync", COLL_AUTO },
 };
 
@@ -75,13 +80,13 @@ static bool follows(const struct sync_wish *wish, const struct plan *plan)
 	/* Strategies and plans that need each other match only as a pair. */
 	if (named->planning.wants_plan || needed->planning.wants_plan)
 		return strcmp(named->entry.name, needed->entry.name) == 0;
-	if (params->order == SYNC_ORDER_GIVEN && plan->kind != PLAN_HIERARCHICAL &&
-	    !plan_is_in_given_order(plan))
+	if (params->order != SYNC_ORDER_PLANNED && plan->kind != PLAN_HIERARCHICAL &&
+	    !plan->parents && !plan_is_in_given_order(plan))
 		return false;
 	return runs_algorithm(wish, plan);
 }
 
-const struct plan *sync_choose(const struct plan_list *list, const struct sync_wish *wish)
+static const struct plan *first_followed(const struct plan_list *list, const struct sync_wish *wish)
 {
 	const struct plan *found = NULL;
 
@@ -99,6 +104,55 @@ const struct plan *sync_choose(const struct plan_list *list, const struct sync_w
 			found = plan;
 	}
 	return found;
+}
+
+/* With compression, another algorithm would compress other sums. */
+static bool may_replace_auto(const struct sync_wish *wish, const struct plan *plan)
+{
+	if (wish->compressed || plan->compressed || !plan_is_allreduce(plan))
+		return false;
+	if (plan->kind == PLAN_HIERARCHICAL)
+		return !wish->is_script;
+	return plan->kind != PLAN_FLAT || plan->bytes_sent <= COST_WINDOW_MAX;
+}
+
+static const struct plan *if_clearly_faster(const struct plan *plan, const struct plan *usual)
+{
+	double saving_s = usual->step_s - plan->step_s;
+
+	return saving_s > LEAST_SAVING * usual->step_s && saving_s > LEAST_SAVING_S ? plan : usual;
+}
+
+/* Prefers the sum of a run without a plan, then the same sum in another order. */
+const struct plan *sync_choose(const struct plan_list *list, const struct sync_wish *wish)
+{
+	const struct plan *usual = first_followed(list, wish), *ordered = usual, *best = usual;
+
+	if (!usual || !wish->fastest || !plan_is_allreduce(usual))
+		return usual;
+	for (const struct plan *plan = list->plans; plan < list->plans + list->count; plan++) {
+		if (plan->automatic && plan->compressed == usual->compressed && !plan->on_request)
+			ordered = plan;
+		if (may_replace_auto(wish, plan) && plan->step_s < best->step_s)
+			best = plan;
+	}
+	return if_clearly_faster(best, if_clearly_faster(ordered, usual));
+}
+
+struct sync_params sync_follow(const struct plan *plan, const struct sync_wish *wish)
+{
+	struct sync_params params = *wish->params;
+
+	if (!plan || !plan->schedule.phases) {
+		params.order = SYNC_ORDER_GIVEN;
+		return params;
+	}
+	if (params.order == SYNC_ORDER_AUTO)
+		params.order = wish->fastest && !plan_is_in_given_order(plan) ? SYNC_ORDER_PLANNED
+									      : SYNC_ORDER_GIVEN;
+	if (wish->fastest && !plan->automatic && may_replace_auto(wish, plan))
+		params.allreduce = candidate_of(plan)->allreduce;
+	return params;
 }
 
 /* The options in the recipe are those of a strategy that the plan chooses. */

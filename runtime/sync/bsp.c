@@ -33,6 +33,7 @@ const struct sync_strategy sync_bsp = {
 	.only_sums = true,
 	.in_slices = true,
 	.with_updates = &sync_bsp_updates,
+	.planning = { .any_order = true },
 	.init = bsp_init,
 	.gradients = bsp_gradients,
 };

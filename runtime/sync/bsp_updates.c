@@ -94,6 +94,7 @@ const struct sync_strategy sync_bsp_updates = {
 	.in_slices = true,
 	.with_updates = &sync_bsp_updates,
 	.follows = true,
+	.planning = { .any_order = true },
 	.init = updates_init,
 	.average = updates_begin,
 	.weights = updates_weights,

@@ -106,6 +106,7 @@ static void ds_sync_specialise(const void *params, struct sync_strategy *copy)
 	const struct params *given = params;
 
 	copy->in_slices = given->variant == OVERLAP && wants_plan(given);
+	copy->planning.any_order = wants_plan(given);
 	copy->changes_slots = given->momentum;
 	copy->follows = !copy->changes_slots;
 }

@@ -35,6 +35,11 @@ static const struct rank_plan *plan_of(const struct rank *rank, const struct par
 	return parts->slices.plan.world ? &parts->slices.plan : rank->env->rank_plan;
 }
 
+static struct sync_params planned_params(const struct job *job, const struct rank_plan *rank_plan)
+{
+	return job_follow_plan(job, rank_plan ? &rank_plan->plan : NULL);
+}
+
 static void group_replicas(const struct rank *rank, struct parts *parts)
 {
 	const struct rank_plan *rank_plan = plan_of(rank, parts);
@@ -44,12 +49,13 @@ static void group_replicas(const struct rank *rank, struct parts *parts)
 	parts->ranks = xcalloc((size_t)world, sizeof(*parts->ranks));
 	parts->cost = coll_cost_default;
 	parts->loop.world = parts->world = group_world(parts->ranks, world, own);
-	if (first && rank->env->job->sync_params.order == SYNC_ORDER_PLANNED)
+	if (first && planned_params(rank->env->job, rank_plan).order == SYNC_ORDER_PLANNED)
 		group_reorder(&parts->world, first->ranks);
 	group_by_host(&parts->by_host, &parts->world, parts->net);
 	parts->by_part = coll_parts_new(
 		rank_plan && rank_plan->plan.kind == PLAN_HIERARCHICAL ? first : &parts->by_host);
 	parts->world.parts = parts->by_part;
+	parts->world.parents = rank_plan ? rank_plan->plan.parents : NULL;
 	parts->world.cost = &parts->cost; /* measured later; subgroups copy the pointer */
 }
 
@@ -81,8 +87,10 @@ void parts_narrow_groups(struct rank *rank, struct parts *parts)
 
 void parts_take_planned_cost(const struct rank_plan *rank_plan, struct coll_cost *cost)
 {
-	if (!rank_plan || rank_plan->plan.network.alpha_s == 0)
+	if (!rank_plan || rank_plan->plan.network.beta_s == 0)
 		return;
+	if (rank_plan->plan.network.alpha_s < COST_KNOWN_S && cost->alpha_s >= COLL_DOUBTFUL_S)
+		return; /* the links omit their delays */
 	cost->alpha_s = rank_plan->plan.network.alpha_s;
 	cost->beta_s = rank_plan->plan.network.beta_s;
 	cost->ring_beta_s = rank_plan->plan.network.ring_beta_s;
@@ -93,9 +101,10 @@ static struct exchange *build_exchange(struct rank *rank, struct parts *parts,
 				       const struct job *job)
 {
 	const struct loop *loop = &parts->loop;
+	struct sync_params params = planned_params(job, plan_of(rank, parts));
 	struct exchange_env env = { .net = parts->net,
 				    .params = job->exchange_params,
-				    .algorithm = (enum coll_algorithm)job->sync_params.allreduce,
+				    .algorithm = (enum coll_algorithm)params.allreduce,
 				    .count = model_count(loop->backend->model),
 				    .differences = sync_sends_deltas(job_strategy(job)),
 				    .coder = { .compressor = &job->compressor,

@@ -56,7 +56,7 @@ int parts_reset_sync(void *arg, struct error *err);
 /* Collective. Measures the cost of messages of up to `most` bytes, and the links if `--auto` needs
  * them. Needs the groups. */
 int parts_measure(const struct rank *rank, struct parts *parts, size_t most, struct error *err);
-/* On long links, the plan knows the network better than a short measurement does. */
+/* Makes the ranks choose the algorithms that the plan has predicted, whatever they measured. */
 void parts_take_planned_cost(const struct rank_plan *rank_plan, struct coll_cost *cost);
 void parts_release(struct parts *parts);
 

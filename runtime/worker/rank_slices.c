@@ -143,6 +143,7 @@ void rank_slices_drop(struct rank_slices *slices, struct net *all, const char *l
 	    (plan->plan.kind == PLAN_DS_SYNC && !plan->plan.islands))
 		return;
 	plan_copy(&slices->plan.plan, &plan->plan);
+	free(TAKE(slices->plan.plan.parents)); /* the loss may have cut the tree */
 	schedule->world = kept;
 	for (int i = 0; i < schedule->phases; i++)
 		narrow_partition(&schedule->phase[i], &plan->plan.schedule.phase[i], lost,

@@ -4,13 +4,15 @@
 #include "lib/base/memory.h"
 #include "lib/base/slice.h"
 
-static const char *const orders[] = { "given", "planned", NULL };
+static const char *const orders[] = { "given", "planned", "auto", NULL };
 
 const struct opt sync_options[] = {
 	{ "allreduce", OPT_CHOICE, offsetof(struct sync_params, allreduce), "auto",
 	  "allreduce algorithm", .choices = coll_algorithm_names },
-	{ "order", OPT_CHOICE, offsetof(struct sync_params, order), "given",
-	  "ring order: by rank number, or as chosen by the planner", .choices = orders },
+	{ "order", OPT_CHOICE, offsetof(struct sync_params, order), "auto",
+	  "ring order: by rank number, or as chosen by the planner; auto: the planned order "
+	  "and algorithm, if the links are known and that is faster",
+	  .choices = orders, .was = "given" },
 	{ "bucket", OPT_BYTES, offsetof(struct sync_params, bucket_bytes), "1MiB",
 	  "minimum size of a gradient bucket", .min = 1024, .max = 1e12 },
 	{ "by_host", OPT_BOOL, offsetof(struct sync_params, by_host), "yes",

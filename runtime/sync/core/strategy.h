@@ -156,6 +156,7 @@ struct sync_noise {
 
 /* Callbacks that run before training, on the strategy's options alone. All are optional. */
 struct sync_planning {
+	bool any_order; /* the order of the ranks affects only rounding, so a plan may choose it */
 	/* Appends a warning and a remedy if the options do not suit these conditions. */
 	void (*advise)(const void *params, const struct sync_conditions *conditions,
 		       struct buf *out);
@@ -312,7 +313,7 @@ static inline bool sync_sends_deltas(const struct sync_strategy *strategy)
 }
 
 /* Order of the ranks in a ring. */
-enum sync_order { SYNC_ORDER_GIVEN, SYNC_ORDER_PLANNED };
+enum sync_order { SYNC_ORDER_GIVEN, SYNC_ORDER_PLANNED, SYNC_ORDER_AUTO };
 
 /* Options in the `sync` section that apply to all strategies. */
 struct sync_params {
