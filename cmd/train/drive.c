@@ -80,7 +80,7 @@ static void drive_observe(struct drive *drive)
 					      .saved = train->saved_step };
 	if (train->elastic)
 		elastic_observe(train->elastic, &drive->facts, &drive->shortage);
-	if (train->hooks.launch && !train->is_adopted) /* workers cannot be handed over */
+	if (!roles[train->role].reuses_workers)
 		drive->facts.kept_next = false;
 }
 
@@ -143,7 +143,7 @@ static void drive_report(struct drive *drive)
 	const char *why;
 
 	/* An elastic run reports each host, and the starting machine reports an adopted run. */
-	if (attempt->end == SUPERVISE_LOST && !train->elastic && !train->is_adopted)
+	if (attempt->end == SUPERVISE_LOST && !train->elastic && roles[train->role].reports)
 		alert_raise(&train->alerts, ALERT_LOST, attempt->err.text);
 	train->saved_step = report.saved;
 	command_conclude(train, &attempt->launched.supervise, attempt->end == SUPERVISE_STOPPED);
@@ -171,7 +171,8 @@ static void drive_train(struct drive *drive)
 {
 	struct train *train = drive->train;
 	struct attempt *attempt = &drive->attempt;
-	bool is_planned = train->is_adopted && !train->elastic && !drive->driver.attempts;
+	bool is_planned =
+		roles[train->role].receives_plan && !train->elastic && !drive->driver.attempts;
 	int status = is_planned ? EXIT_DONE : drive_prepare(drive);
 
 	drive->waiting = 0;
@@ -261,7 +262,7 @@ static int train_finish(struct train *train, struct summary *summary, struct col
 		output_json(result);
 	else if (summary->end == SUPERVISE_DONE && !train->flags->common.quiet)
 		summary_print(result, !progress_has_rows());
-	if (!train->is_adopted)
+	if (roles[train->role].reports)
 		summary_log(result);
 	if (summary->end == SUPERVISE_DONE)
 		train_advice_end(&train->advice, &summary->totals);
@@ -369,7 +370,7 @@ static void drive_begin(struct drive *drive)
 		return;
 	}
 	terms_remove(&train->rundir);
-	if (!train->hooks.launch) /* a coordinator yields to owners */
+	if (!roles[train->role].yields_to_owners)
 		owners_warn(&train->hosts, job_kind(&train->load->job)->synchronises);
 	for (size_t i = 0; hosts_remote(&train->hosts) && i < train->hosts.count; i++)
 		train->hosts.entries[i].patience_s = drive->driver.patience_s;

@@ -473,7 +473,7 @@ int coordinator_main(void)
 					    .load = &coordinator.load,
 					    .hooks = { adjust_attempt, end_attempt, check_quorum,
 						       record_ending, &coordinator },
-					    .is_adopted = true };
+					    .role = ROLE_COORDINATING };
 	file_keep_user_umask((unsigned)json_get_count(request, "umask", 077));
 	status = coordinator_listen(&coordinator, &err) < 0 ||
 				 coordinator_receive(&coordinator, &err) < 0

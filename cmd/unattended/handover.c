@@ -436,6 +436,7 @@ static int hand_over(void *arg, struct host_sessions *sessions, struct error *er
 			 is_possible ? "; one of the first hosts must accept connections from all "
 				       "others, on one more port than it has slots"
 				     : "");
+		train->role = ROLE_ATTENDED;
 		train->hooks.launch = NULL;
 		if (!train->elastic)
 			owners_warn(&train->hosts, job_kind(&train->load->job)->synchronises);
@@ -460,5 +461,6 @@ void handover_enable(struct train *train, struct train_flags *flags, const char 
 	flags->abandon_s = flags->orphans_s > 0 ? flags->orphans_s
 						: json_get_real(record, "abandon_s", ABANDON_S);
 	flags->orphans_s = 0;
+	train->role = ROLE_HANDING_OVER;
 	train->hooks = (struct train_hooks){ .launch = prepare_attempt, .arg = train };
 }

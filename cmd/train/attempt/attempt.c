@@ -121,7 +121,8 @@ static void digest_recipe(struct collect *collect, const struct train *train)
 {
 	SCOPED_BUF struct buf recipe = { 0 };
 
-	if (!train->is_adopted || file_read(&recipe, train->load->path, SIZE_MAX, IGNORE_ERROR) < 0)
+	if (roles[train->role].records ||
+	    file_read(&recipe, train->load->path, SIZE_MAX, IGNORE_ERROR) < 0)
 		settings_print(&train->load->resolved, &recipe);
 	digest_bytes(collect->likeness.recipe_digest, recipe.data, recipe.length);
 }
@@ -185,7 +186,7 @@ static void begun(void *arg)
 
 	backlog_begin();
 	log_aggregation(train, attempt->launched.supervise.progress);
-	if (!train->is_adopted && rundir_sync(&train->rundir, &err) < 0)
+	if (roles[train->role].records && rundir_sync(&train->rundir, &err) < 0)
 		log_warn("%s", err.text);
 	if (train->flags->detach && !train->begun) {
 		control_server_end_log(train->server);
@@ -405,7 +406,7 @@ int attempt_run(struct attempt *attempt)
 	}
 	supervise->server = train->server;
 	supervise->alerts = &train->alerts;
-	if (!train->is_adopted || train->begun) {
+	if (roles[train->role].reports || train->begun) {
 		command_log_restart(train);
 		log_choices(train);
 	}

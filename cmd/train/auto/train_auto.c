@@ -202,7 +202,7 @@ static void fill_plan(struct train *train, uint64_t step)
 		note_plain(train, step, hosts.values);
 	else if (!state->replay.count)
 		pass_decisions(train, hosts.values);
-	if (train->hooks.launch) /* a coordinator cannot record plan.hosts */
+	if (!roles[train->role].drops_hosts)
 		state->until = rank_plan->fewest = 0;
 	state->replans = false;
 }
@@ -274,7 +274,7 @@ static void auto_watch(struct train *train, struct progress_env *env)
 			 choice->world == rank_plan->world && !choice->keeps;
 
 	train_diagram_show(train, continues ? choice : NULL,
-			   continues && !train->is_adopted ? DIAGRAM_ALL : DIAGRAM_NOTHING);
+			   continues && roles[train->role].reports ? DIAGRAM_ALL : DIAGRAM_NOTHING);
 	env->adapts = true;
 	auto_write_rows(train);
 }

@@ -203,7 +203,8 @@ static int take_reported(struct train *train, const struct json *json, struct ch
 	if (links_from_json(&reported, json, err) < 0)
 		return -1;
 	name_racks(train, &reported, choice);
-	if (!train->load->job.params.emulate && !train->is_adopted && has_changed(links, &reported))
+	if (!train->load->job.params.emulate && roles[train->role].records &&
+	    has_changed(links, &reported))
 		links_cache_store(&reported, &train->hosts, LINKS_BRIEF);
 	if (network_take_rates(links, &reported, err) < 0)
 		return -1;

@@ -147,7 +147,7 @@ static void elastic_record(const struct elastic *elastic)
 	const struct train *train = elastic->train;
 	char ranks[64];
 
-	if (train->is_adopted)
+	if (!roles[train->role].records)
 		return;
 	snprintf(ranks, sizeof(ranks), "%zu..%zu", elastic->pool.members.least,
 		 elastic->pool.members.most);
@@ -255,7 +255,7 @@ static void record_change(struct elastic *elastic, const struct change *change)
 {
 	struct json *line = change_json(change);
 
-	if (elastic->train->is_adopted && !json_size(elastic->changes))
+	if (!roles[elastic->train->role].records && !json_size(elastic->changes))
 		changes_read(elastic->changes, elastic->train->rundir.path);
 	metrics_write(elastic->train->metrics, line);
 	json_add(elastic->changes, NULL, line);
@@ -447,9 +447,9 @@ bool elastic_begin(struct elastic *elastic)
 
 	elastic->first_step = train->restore.step;
 	elastic->first_best = train->restore.best;
-	if (!train->is_adopted)
+	if (roles[train->role].has_logins)
 		control_resize(train->server, elastic_resize, elastic);
-	if (elastic->keeps && !train->is_adopted &&
+	if (elastic->keeps && roles[train->role].has_logins &&
 	    (train->flags->orphans_s > 0 || train_is_remote(elastic->train) ||
 	     elastic->pool.former.count))
 		elastic->takes_over = orphans_begin(&train->rundir, train->flags->job.ranks,
@@ -514,7 +514,8 @@ void elastic_prepare(struct elastic *elastic, bool inherits)
 	elastic->unasked =
 		(struct hosts){ .entries = xcalloc(train->hosts.count, sizeof(struct host)) };
 	for (size_t i = 0; i < train->hosts.count; i++)
-		if (!train->hosts.entries[i].local && elastic->keeps && !train->is_adopted)
+		if (!train->hosts.entries[i].local && elastic->keeps &&
+		    roles[train->role].has_logins)
 			elastic->unasked.entries[elastic->unasked.count++] =
 				train->hosts.entries[i];
 	if (elastic->takes_over && !elastic->why &&

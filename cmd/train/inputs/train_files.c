@@ -105,7 +105,7 @@ int train_record(struct train *train, struct error *err)
 	SCOPED_BUF struct buf recipe = { 0 };
 	SCOPED_BUF struct buf hosts = { 0 };
 
-	if (train->is_adopted)
+	if (!roles[train->role].records)
 		return 0;
 	settings_print(&train->load->resolved, &recipe);
 	hosts_print(train->subset.all.count ? &train->subset.all : &train->hosts, &hosts);

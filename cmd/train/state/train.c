@@ -67,8 +67,8 @@ bool train_uses_stores(const struct train *train)
 {
 	const struct job *job = &train->load->job;
 
-	return (train_is_remote(train) || train->stores.sessions) && !train->hooks.launch &&
-	       !train->is_adopted && !job_has_program(job) &&
+	return (train_is_remote(train) || train->stores.sessions) &&
+	       roles[train->role].uses_stores && !job_has_program(job) &&
 	       !(job_features(job) & (FEATURES_PARALLEL | FEATURE(ON_HOSTS) | FEATURE(PRIVATE))) &&
 	       job_privacy(job) == JOB_NO_NOISE && job_allows(job, FEATURE(ELASTIC));
 }
@@ -145,7 +145,7 @@ void train_open(struct train *train)
 	train->started = clock_wall();
 	log = rundir_file(&train->rundir, RUNDIR_LOG);
 	run_file_remove(train->rundir.path, RUNDIR_RESULT);
-	if (!train->is_adopted && runs_enter(train->rundir.path, NULL, &err) < 0)
+	if (roles[train->role].records && runs_enter(train->rundir.path, NULL, &err) < 0)
 		log_warn("`dstrain ps` will not show this run: %s", err.text);
 	if (!train->server) /* an unattended run has one already */
 		train->server = control_server_open(train->rundir.path, log, &err);
@@ -159,7 +159,7 @@ void train_open(struct train *train)
 					 .server = train->server };
 	if (!is_watched && train->server)
 		notify_watch(&train->alerts, train->flags->notify);
-	if (!train->is_adopted)
+	if (roles[train->role].reports)
 		log_info("run directory %s", train->rundir.path);
 }
 

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "cmd/train/state/planner.h"
+#include "cmd/train/state/role.h"
 #include "cmd/train/state/train_advice.h"
 #include "cmd/train/state/train_subset.h"
 #include "lib/base/error.h"
@@ -109,10 +110,8 @@ struct train {
 	struct train_advice advice;
 	struct supervise_timer timer;
 	struct train_hooks hooks;
-	/* Another machine has recorded the run and logged its first attempt, and reports its end.
-	 */
-	bool is_adopted;
-	const char *coordinator; /* the name of this host, if so */
+	enum role_kind role;
+	const char *coordinator; /* the name of this host, for ROLE_COORDINATING */
 	bool is_handed_over;	 /* out: a host supervises the attempt, so there is no result yet */
 	bool begun;		 /* training has started */
 	uint64_t saved_step;	 /* out: newest checkpoint, or 1 once launched programs run */
