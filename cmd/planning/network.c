@@ -1,4 +1,5 @@
-/* Selects the links from which a job is planned, and maps its ranks to their hosts. */
+/* Selects the links from which a job is planned, and maps its ranks to their hosts. Only this file
+ * decides how old and how thorough a reused measurement may be. */
 #include "cmd/planning/network.h"
 
 #include <math.h>
@@ -18,6 +19,32 @@
 #include "lib/system/log.h"
 #include "runtime/job/job.h"
 #include "runtime/transport/emulate.h"
+
+#define FRESH_S 600.0
+
+static const struct {
+	double max_age_s;
+	enum links_quality least;
+} policies[] = {
+	[NETWORK_FRESH_PROBE] = { FRESH_S, LINKS_PROBED },
+	[NETWORK_FRESH_RATES] = { FRESH_S, LINKS_BRIEF },
+	[NETWORK_LAST_PROBE] = { LINKS_CACHE_LIFETIME_S, LINKS_PROBED },
+	[NETWORK_LAST_RATES] = { LINKS_CACHE_LIFETIME_S, LINKS_BRIEF },
+};
+
+double network_cached(struct links *out, const struct hosts *hosts, enum network_need need)
+{
+	double age_s = links_cache_load(out, hosts, FRESH_S, LINKS_PROBED);
+
+	if (age_s >= 0 || need == NETWORK_FRESH_PROBE)
+		return age_s;
+	return links_cache_load(out, hosts, policies[need].max_age_s, policies[need].least);
+}
+
+void network_remember(const struct links *links, const struct hosts *hosts, bool is_brief)
+{
+	links_cache_store(links, hosts, is_brief ? LINKS_BRIEF : LINKS_PROBED);
+}
 
 bool network_is_file(const char *links)
 {
@@ -218,7 +245,7 @@ static int read_probed(struct links *out, const struct hosts *hosts, struct erro
 	double age_s = -1;
 
 	if (hosts->count > 1)
-		age_s = links_cache_load(out, hosts, LINKS_CACHE_LIFETIME_S, LINKS_PROBED);
+		age_s = network_cached(out, hosts, NETWORK_LAST_PROBE);
 	if (age_s < 0)
 		return error_set(err, "no network given; measure it with `dstrain probe --save "
 				      "links.json`, and plan with --links links.json");
@@ -272,7 +299,7 @@ void network_drop_times(struct links *links, const struct job *job)
 		free(TAKE(links->compute_s));
 }
 
-int network_find_rates(struct links *links, const struct network_env *env, double max_age_s,
+int network_find_rates(struct links *links, const struct network_env *env, enum network_need need,
 		       double *age_s, struct error *err)
 {
 	const struct job *job = env->job;
@@ -280,7 +307,7 @@ int network_find_rates(struct links *links, const struct network_env *env, doubl
 	int status = network_given(&all, env, err);
 
 	if (strcmp(job->plan.links, "auto") == 0 && !job->params.emulate)
-		*age_s = links_cache_load(&all, env->hosts, max_age_s, LINKS_BRIEF);
+		*age_s = network_cached(&all, env->hosts, need);
 	if (status == 0 && all.hosts && network_take_rates(links, &all, err) < 0)
 		status = error_prefix(err, "%s", job->plan.links);
 	network_drop_times(links, job);

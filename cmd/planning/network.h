@@ -25,6 +25,20 @@ struct network_env {
 
 enum network_source { NETWORK_NONE, NETWORK_FILE, NETWORK_PROBE };
 
+/* The measurement that a user of cached links needs. A probe has also found the shared links. */
+enum network_need {
+	NETWORK_FRESH_PROBE, /* for a plan that would otherwise get a new probe */
+	NETWORK_FRESH_RATES, /* for --auto and the diagram */
+	NETWORK_LAST_PROBE,  /* for `dstrain plan`, which cannot measure */
+	NETWORK_LAST_RATES   /* for choices that depend on the wiring, which rarely changes */
+};
+
+/* Loads the links of `hosts` from a fresh probe, or else from the latest measurement that meets the
+ * need. Returns its age in seconds, or -1 if there is none. */
+double network_cached(struct links *out, const struct hosts *hosts, enum network_need need);
+/* Caches links that were just measured on a real network. */
+void network_remember(const struct links *links, const struct hosts *hosts, bool is_brief);
+
 bool network_is_file(const char *links); /* given the value of plan.links */
 /* `wanted`: the job has a use for links that the user has not named. */
 enum network_source network_source(const struct network_env *env, bool wanted);
@@ -61,9 +75,9 @@ int network_from_flags(struct rank_plan *out, size_t **slots, const struct job_f
 
 /* Replaces the rates between the hosts of `links` by those of `from`, which must have them all. */
 int network_take_rates(struct links *links, const struct links *from, struct error *err);
-/* Likewise from network_given, or from cached links of at most `max_age_s`, whose age goes to
+/* Likewise from network_given, or from cached links that meet the need, whose age goes to
  * *age_s. Leaves the rates unknown if neither has them. */
-int network_find_rates(struct links *links, const struct network_env *env, double max_age_s,
+int network_find_rates(struct links *links, const struct network_env *env, enum network_need need,
 		       double *age_s, struct error *err);
 /* Logs that the links come from the cache. */
 void network_log_reuse(double age_s);

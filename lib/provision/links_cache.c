@@ -215,9 +215,6 @@ double links_cache_load(struct links *out, const struct hosts *hosts, double max
 	SCOPED_FREE struct cached *entries = list_entries(dir, &count);
 	double age_s = -1;
 
-	if (least == LINKS_BRIEF)
-		age_s = links_cache_load(out, hosts, fmin(max_age_s, LINKS_CACHE_FRESH_S),
-					 LINKS_PROBED);
 	for (size_t i = 0; i < count; i++) {
 		if (age_s < 0 && entries[i].age_s <= max_age_s &&
 		    identify_hosts(&identities, hosts) &&

@@ -10,7 +10,6 @@ struct hosts;
 struct links;
 
 #define LINKS_CACHE_LIFETIME_S (7 * 24 * 3600.0)
-#define LINKS_CACHE_FRESH_S    600.0 /* for users that can measure the links quickly instead */
 
 /* A brief measurement, such as that of --auto, may miss shared segments and understate rates. */
 enum links_quality { LINKS_BRIEF, LINKS_PROBED };
@@ -20,7 +19,7 @@ enum links_quality { LINKS_BRIEF, LINKS_PROBED };
  */
 void links_cache_store(const struct links *links, const struct hosts *hosts,
 		       enum links_quality quality);
-/* Loads the links of `hosts`, in their order, from a fresh probe or else the latest measurement of
+/* Loads the links of `hosts`, in their order, from the latest measurement of
  * them all. Returns its age in seconds, or -1 if none is recent and good enough. */
 double links_cache_load(struct links *out, const struct hosts *hosts, double max_age_s,
 			enum links_quality least);

@@ -20,7 +20,6 @@
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/plan/choice_env.h"
-#include "lib/provision/links_cache.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -65,7 +64,7 @@ static int find_network(struct train *train, struct error *err)
 	train->plan.outlook = "the strategy and compression are chosen during the run";
 	if (network_take_rates(&rank_plan->links, &state->known, err) == 0 || state->measures)
 		return 0;
-	return network_find_rates(&rank_plan->links, &env, LINKS_CACHE_FRESH_S, &state->cached_s,
+	return network_find_rates(&rank_plan->links, &env, NETWORK_FRESH_RATES, &state->cached_s,
 				  err);
 }
 

@@ -12,7 +12,6 @@
 #include "lib/links/rack_names.h"
 #include "lib/links/segment_index.h"
 #include "lib/metrics/metrics.h"
-#include "lib/provision/links_cache.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -205,7 +204,7 @@ static int take_reported(struct train *train, const struct json *json, struct ch
 	name_racks(train, &reported, choice);
 	if (!train->load->job.params.emulate && roles[train->role].records &&
 	    has_changed(links, &reported))
-		links_cache_store(&reported, &train->hosts, LINKS_BRIEF);
+		network_remember(&reported, &train->hosts, true);
 	if (network_take_rates(links, &reported, err) < 0)
 		return -1;
 	links_release(&train_auto_of(train)->known);

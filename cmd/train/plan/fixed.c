@@ -19,7 +19,6 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
-#include "lib/provision/links_cache.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
@@ -84,7 +83,7 @@ static void choose_scheme(struct train *train)
 		return;
 	network_outline(&network, &env);
 	if (network.world)
-		network_find_rates(&network.links, &env, LINKS_CACHE_LIFETIME_S, &age_s, &ignored);
+		network_find_rates(&network.links, &env, NETWORK_LAST_RATES, &age_s, &ignored);
 	planning_choose_scheme(&(struct workload_env){
 		.load = train->load,
 		.links = planned->hosts == network.links.hosts ? planned : &network.links,

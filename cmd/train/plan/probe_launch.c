@@ -1,6 +1,7 @@
 /* Measures the links between hosts: starts a worker on each, and shows the progress. */
 #include "cmd/train/plan/probe_launch.h"
 
+#include "cmd/planning/network.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -8,7 +9,6 @@
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/launch.h"
 #include "lib/protocol/control.h"
-#include "lib/provision/links_cache.h"
 #include "lib/rundir/progress.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -97,9 +97,8 @@ enum supervise_end probe_launch(struct probe_launch *probe, struct error *err)
 	/* Threads have no real network, and pairs alone would hide the shared links. */
 	if (end == SUPERVISE_DONE && probe->report.has_links && !probe->threads &&
 	    !probe->params.pairs_only && !probe->params.compute_only)
-		links_cache_store(&probe->report.links, probe->hosts,
-				  !probe->is_brief || probe->report.searched ? LINKS_PROBED
-									     : LINKS_BRIEF);
+		network_remember(&probe->report.links, probe->hosts,
+				 probe->is_brief && !probe->report.searched);
 	probe->failures = launched.supervise.report;
 	return end;
 }

@@ -8,7 +8,6 @@
 #include "cmd/train/state/train.h"
 #include "lib/base/error.h"
 #include "lib/base/scoped.h"
-#include "lib/provision/links_cache.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/log.h"
 #include "runtime/job/job_network.h"
@@ -49,7 +48,7 @@ char *train_diagram(const struct train *train, const struct choice *choice)
 	if (hosts.world == 0 || !job_kind(env.job)->synchronises)
 		return NULL;
 	if (network_take_rates(&hosts.links, &train->plan.rank_plan.links, IGNORE_ERROR) < 0)
-		network_find_rates(&hosts.links, &env, LINKS_CACHE_FRESH_S, &age_s, IGNORE_ERROR);
+		network_find_rates(&hosts.links, &env, NETWORK_FRESH_RATES, &age_s, IGNORE_ERROR);
 	if (age_s >= 0 && !train->plan.known.hosts) /* otherwise, the upload has logged it */
 		network_log_reuse(age_s);
 	pattern = find_pattern(train, choice, &hosts);

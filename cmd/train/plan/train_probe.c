@@ -16,7 +16,6 @@
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
-#include "lib/provision/links_cache.h"
 #include "lib/provision/upload/upload_sources.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
@@ -218,7 +217,7 @@ bool train_probe_reuse(struct train *train)
 
 	if (train->plan.source != NETWORK_PROBE || !links_are(train, "auto"))
 		return false;
-	age_s = links_cache_load(&plan->links, &train->hosts, LINKS_CACHE_FRESH_S, LINKS_PROBED);
+	age_s = network_cached(&plan->links, &train->hosts, NETWORK_FRESH_PROBE);
 	if (age_s < 0)
 		return false;
 	free(plan->host_of);
@@ -250,7 +249,7 @@ static int probe_for_upload(struct train *train)
 	train->files.links = known;
 	links_release(known);
 	if (links_are(train, "auto"))
-		age_s = links_cache_load(known, &train->hosts, LINKS_CACHE_LIFETIME_S, LINKS_BRIEF);
+		age_s = network_cached(known, &train->hosts, NETWORK_LAST_RATES);
 	if (age_s >= 0)
 		network_log_reuse(age_s);
 	if (age_s >= 0 || !needs_route(train, LARGE_BYTES) ||

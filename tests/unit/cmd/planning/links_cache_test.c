@@ -1,10 +1,11 @@
-/* The cache of measured links. */
+/* The cache of measured links, and the policy on reusing them. */
 #include "tests/support/unit.h"
 
 #include <glob.h>
 #include <math.h>
 #include <utime.h>
 
+#include "cmd/planning/network.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
@@ -43,8 +44,8 @@ static void store(struct host *entries, size_t count, double unit)
 static double load(struct host *entries, size_t count)
 {
 	struct links links = { 0 };
-	bool found = links_cache_load(&links, &(struct hosts){ .entries = entries, .count = count },
-				      LINKS_CACHE_LIFETIME_S, LINKS_PROBED) >= 0;
+	bool found = network_cached(&links, &(struct hosts){ .entries = entries, .count = count },
+				    NETWORK_LAST_PROBE) >= 0;
 	double rate = found ? links_pair(&links, 0, 1)->bytes_per_s : 0;
 
 	links_release(&links);
@@ -83,8 +84,8 @@ static void hosts_are_found_by_address_in_any_order(void **state)
 	renamed[0].name = a;
 	renamed[1].name = b;
 	store(three, 3, 1);
-	assert_true(links_cache_load(&links, &(struct hosts){ .entries = renamed, .count = 2 },
-				     LINKS_CACHE_FRESH_S, LINKS_BRIEF) >= 0);
+	assert_true(network_cached(&links, &(struct hosts){ .entries = renamed, .count = 2 },
+				   NETWORK_FRESH_RATES) >= 0);
 	assert_string_equal(links.names[0], "a");
 	assert_true(links_rate(&links, 0, 1) == 20 && links_rate(&links, 1, 0) == 2);
 	assert_string_equal(links.segments[0].name, "a.up");
@@ -146,17 +147,17 @@ static void a_brief_measurement_does_not_replace_a_probe(void **state)
 	(void)state;
 	store(three, 3, 1);
 	age_entries(60);
-	assert_true(links_cache_load(&links, &hosts, LINKS_CACHE_LIFETIME_S, LINKS_BRIEF) >= 60);
+	assert_true(network_cached(&links, &hosts, NETWORK_LAST_RATES) >= 60);
 	links_pair(&links, 0, 1)->bytes_per_s = 7;
 	links_cache_store(&links, &hosts, LINKS_BRIEF);
 	links_release(&links);
 	assert_true(load(three, 3) == 1);
-	assert_true(links_cache_load(&links, &hosts, LINKS_CACHE_FRESH_S, LINKS_BRIEF) >= 60);
+	assert_true(network_cached(&links, &hosts, NETWORK_FRESH_RATES) >= 60);
 	assert_true(links_rate(&links, 0, 1) == 1);
 	assert_int_equal(age_entries(3600), 2);
 	links_cache_store(&links, &hosts, LINKS_BRIEF);
 	links_release(&links);
-	assert_true(links_cache_load(&links, &hosts, LINKS_CACHE_LIFETIME_S, LINKS_BRIEF) < 3600);
+	assert_true(network_cached(&links, &hosts, NETWORK_LAST_RATES) < 3600);
 	links_release(&links);
 }
 
@@ -167,8 +168,8 @@ static void a_measurement_is_fresh_for_minutes(void **state)
 	(void)state;
 	store(three, 3, 1);
 	age_entries(3600);
-	assert_false(links_cache_load(&links, &(struct hosts){ .entries = three, .count = 3 },
-				      LINKS_CACHE_FRESH_S, LINKS_BRIEF) >= 0);
+	assert_false(network_cached(&links, &(struct hosts){ .entries = three, .count = 3 },
+				    NETWORK_FRESH_RATES) >= 0);
 	assert_true(load(three, 3) == 1);
 }
 
