@@ -13,7 +13,6 @@
 #include "cmd/train/inputs/train_inputs.h"
 #include "cmd/train/inputs/train_memory.h"
 #include "cmd/train/plan/train_plan.h"
-#include "cmd/train/plan/train_probe.h"
 #include "cmd/train/state/train.h"
 #include "cmd/train/train_setup.h"
 #include "cmd/unattended/follow.h"
@@ -27,7 +26,7 @@
 static int dry_run(struct train *train)
 {
 	bool has_links = train->plan.source != NETWORK_PROBE ||
-			 (train_probe_reuse(train) && train->load->job.data.entry);
+			 (train_plan_reuse(train) && train->load->job.data.entry);
 	bool known = has_links && !job_data_on_hosts(&train->load->job);
 	int status = known ? train_plan_choose(train) : EXIT_DONE;
 	struct error err;

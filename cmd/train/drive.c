@@ -2,6 +2,7 @@
 #include "cmd/train/drive.h"
 
 #include <math.h>
+#include <stdio.h>
 
 #include "cmd/cli/cmd.h"
 #include "cmd/cli/output.h"
@@ -18,6 +19,7 @@
 #include "cmd/train/inputs/train_files.h"
 #include "cmd/train/inputs/train_inputs.h"
 #include "cmd/train/inputs/train_memory.h"
+#include "cmd/train/inputs/train_snapshot.h"
 #include "cmd/train/inputs/train_unsent.h"
 #include "cmd/train/plan/train_plan.h"
 #include "cmd/train/state/train.h"
@@ -29,6 +31,7 @@
 #include "lib/orchestrator/status.h"
 #include "lib/provision/connection/host_session.h"
 #include "lib/provision/outputs/outputs.h"
+#include "lib/provision/upload/upload_sources.h"
 #include "lib/rundir/control_server.h"
 #include "lib/rundir/layout.h"
 #include "lib/rundir/safe_copy.h"
@@ -40,9 +43,10 @@ struct drive {
 	struct train *train;
 	struct driver driver;
 	struct driver_facts facts;
-	struct attempt attempt; /* the latest */
-	struct error shortage;	/* why too few ranks can train */
-	double waiting;		/* start of the current wait; 0: none */
+	struct attempt attempt;	       /* the latest */
+	struct host_sessions sessions; /* from provisioning until the workers start */
+	struct error shortage;	       /* why too few ranks can train */
+	double waiting;		       /* start of the current wait; 0: none */
 	int status; /* of a failure before an attempt, which is logged; else EXIT_DONE */
 };
 
@@ -105,28 +109,6 @@ static void drive_wait(struct drive *drive)
 	train_serve(drive->train);
 }
 
-/* Plans for the hosts of the attempt, and records them. Returns an exit status. */
-static int drive_prepare(struct drive *drive)
-{
-	struct train *train = drive->train;
-	struct error err;
-	int status;
-
-	if (train->elastic)
-		elastic_prepare(train->elastic, drive->driver.inherits);
-	status = train_census_renew(train);
-	if (status != EXIT_DONE)
-		return status;
-	if (!train->elastic && !train->plan.restored)
-		train_continue(train);
-	status = train->elastic ? train_plan_renew(train) : train_plan_make(train);
-	if (!train->elastic && drive->driver.attempts && status == EXIT_DONE)
-		changes_log(hosts_slots(&train->hosts), train->restore.step);
-	if (status != EXIT_DONE || train_record(train, &err) == 0)
-		return status;
-	return train_give_up(train, EXIT_FAILED, &err);
-}
-
 static void drive_report(struct drive *drive)
 {
 	struct train *train = drive->train;
@@ -142,6 +124,7 @@ static void drive_report(struct drive *drive)
 	const struct planner *planner = train->plan.planner;
 	const char *why;
 
+	drive_listen(drive);
 	/* An elastic run reports each host, and the starting machine reports an adopted run. */
 	if (attempt->end == SUPERVISE_LOST && !train->elastic && roles[train->role].reports)
 		alert_raise(&train->alerts, ALERT_LOST, attempt->err.text);
@@ -167,43 +150,152 @@ static void drive_report(struct drive *drive)
 			 drive->driver.max_restarts, drive->driver.max_restarts == 1 ? "" : "s");
 }
 
-static void drive_train(struct drive *drive)
+/* Ends the attempt before its workers start, unless `status` is EXIT_DONE. The failure is logged
+ * already. Returns true if the attempt continues. */
+static bool drive_check(struct drive *drive, int status)
 {
-	struct train *train = drive->train;
-	struct attempt *attempt = &drive->attempt;
-	bool is_planned =
-		roles[train->role].receives_plan && !train->elastic && !drive->driver.attempts;
-	int status = is_planned ? EXIT_DONE : drive_prepare(drive);
-
-	drive->waiting = 0;
-	if (status == EXIT_LOST && train->elastic) { /* while the links were measured */
-		error_set(&attempt->err,
+	if (status == EXIT_LOST && drive->train->elastic) {
+		error_set(&drive->attempt.err,
 			  "cannot measure the network: a host was lost during every attempt");
 		driver_report(&drive->driver, &(struct driver_attempt){ .end = SUPERVISE_LOST,
 									.now = clock_now(),
 									.stop = stop_signal() });
+	} else if (status != EXIT_DONE) {
+		drive->status = status;
+		driver_abandon(&drive->driver, drive->train->gave_up);
+	}
+	return status == EXIT_DONE;
+}
+
+static bool drive_fail(struct drive *drive, const struct error *why)
+{
+	return drive_check(drive, train_give_up(drive->train, EXIT_FAILED, why));
+}
+
+/* Describes the attempt by the run's current hosts, recipe and plan. */
+static struct attempt *renew_attempt(struct drive *drive)
+{
+	struct train *train = drive->train;
+	struct attempt *attempt = &drive->attempt;
+
+	attempt_release(attempt);
+	attempt_prepare(attempt, train);
+	attempt->launched.sessions = &drive->sessions;
+	if (train->elastic)
+		elastic_launch(train->elastic, &attempt->launched);
+	if (train->hooks.launch)
+		train->hooks.launch(train->hooks.arg, attempt);
+	return attempt;
+}
+
+/* Chooses the hosts of the attempt, and the state from which they start. */
+static bool choose_hosts(struct drive *drive)
+{
+	struct train *train = drive->train;
+	struct error err;
+
+	if (train->elastic)
+		elastic_prepare(train->elastic, drive->driver.inherits);
+	if (!drive_check(drive, train_census_renew(train)))
+		return false;
+	if (train->elastic)
+		return train_plan_renew(train, &err) == 0 || drive_fail(drive, &err);
+	if (!train->plan.restored)
+		train_continue(train);
+	if (drive->driver.attempts)
+		changes_log(hosts_slots(&train->hosts), train->restore.step);
+	return true;
+}
+
+static bool provision(struct drive *drive)
+{
+	struct train *train = drive->train;
+	struct error err;
+
+	if (!hosts_remote(&train->hosts))
+		return true;
+	if (roles[train->role].records && train_snapshot_record(train, &err) < 0)
+		return drive_fail(drive, &err);
+	if (attempt_provision(renew_attempt(drive)) == 0)
+		return true;
+	if (train_record(train, &err) < 0)
+		log_warn("%s", err.text);
+	drive_report(drive);
+	return false;
+}
+
+static bool acquire_network(struct drive *drive)
+{
+	struct train *train = drive->train;
+	struct acquire_env env = train_plan_env(train);
+	SCOPED_BUF struct buf report = { 0 };
+	struct error err = { "" };
+	enum supervise_end end;
+
+	env.sessions = &drive->sessions;
+	env.report = &report;
+	end = network_acquire(&train->plan, &env, &err);
+	if (end == SUPERVISE_LOST && train->elastic) {
+		log_warn("%s", err.text);
+	} else if (end != SUPERVISE_DONE) {
+		train->gave_up = end;
+		train_give_up(train, train_exit_status(end), &err);
+		fputs(buf_text(&report), stderr);
+	}
+	return drive_check(drive, train_exit_status(end));
+}
+
+static bool make_plan(struct drive *drive)
+{
+	struct train *train = drive->train;
+
+	if (drive_check(drive, train_plan_make(train)))
+		return true;
+	provision_remove_archive(&drive->sessions, provision_archive(&train->files),
+				 train->flags->fanout);
+	return false;
+}
+
+static void run_workers(struct drive *drive)
+{
+	struct attempt *attempt = renew_attempt(drive);
+
+	if (attempt_run(attempt) < 0) {
+		drive_fail(drive, &attempt->err);
+	} else if (attempt->launched.handover.is_done) {
+		drive->train->is_handed_over = true;
+		driver_abandon(&drive->driver, SUPERVISE_DONE);
+	} else {
+		drive_report(drive);
+	}
+}
+
+/* The stages of an attempt. A stage that fails has reported that to the driver. */
+static void drive_attempt(struct drive *drive)
+{
+	if (!choose_hosts(drive))
 		return;
-	}
-	if (status == EXIT_DONE) {
-		attempt_release(attempt);
-		attempt_prepare(attempt, train);
-		if (train->elastic)
-			elastic_launch(train->elastic, &attempt->launched);
-		if (train->hooks.launch)
-			train->hooks.launch(train->hooks.arg, attempt);
-		if (attempt_run(attempt) == 0) {
-			drive_listen(drive);
-			train->is_handed_over = attempt->launched.handover.is_done;
-			if (train->is_handed_over)
-				driver_abandon(&drive->driver, SUPERVISE_DONE);
-			else
-				drive_report(drive);
-			return;
-		}
-		status = train_give_up(train, EXIT_FAILED, &attempt->err);
-	}
-	drive->status = status;
-	driver_abandon(&drive->driver, train->gave_up);
+	if (!provision(drive)) /* connects over SSH, and uploads the binary */
+		return;
+	if (!acquire_network(drive)) /* from a file, the cache or a probe */
+		return;
+	if (!make_plan(drive)) /* the groups, their order and their algorithm */
+		return;
+	run_workers(drive); /* uploads the data along the links, and trains */
+}
+
+static void drive_train(struct drive *drive)
+{
+	struct train *train = drive->train;
+
+	drive->waiting = 0;
+	upload_sources_defer(train->files.sources, true);
+	if (roles[train->role].receives_plan && !train->elastic && !drive->driver.attempts)
+		run_workers(drive);
+	else
+		drive_attempt(drive);
+	upload_sources_defer(train->files.sources, false);
+	host_sessions_release(&drive->sessions);
 }
 
 static size_t count_emulated(const struct train *train)

@@ -17,7 +17,6 @@
 #include "cmd/train/inputs/train_memory.h"
 #include "cmd/train/plan/train_layout.h"
 #include "cmd/train/plan/train_plan.h"
-#include "cmd/train/plan/train_probe.h"
 #include "cmd/train/state/train.h"
 #include "cmd/train/summary.h"
 #include "lib/base/memory.h"
@@ -357,7 +356,7 @@ static int launch_again(struct train *train)
 	train_privacy_resume(train, false);
 	if (!train->flags->dry_run)
 		return launch_or_roll_back(train);
-	train_probe_reuse(train);
+	train_plan_reuse(train);
 	train_dry_run(train);
 	return EXIT_DONE;
 }
@@ -401,7 +400,7 @@ static int show_plan(struct train *train)
 		return output_failure(EXIT_USAGE, &err);
 	if (train_memory_admit(train, NULL, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
-	train_probe_reuse(train);
+	train_plan_reuse(train);
 	train_dry_run(train);
 	return EXIT_DONE;
 }

@@ -89,8 +89,11 @@ static int open_sessions(struct start *start, struct error *err)
 	start->sessions.entries = xcalloc(count, sizeof(*start->sessions.entries));
 	for (size_t i = 0; i < count; i++) {
 		start->sessions.entries[i].host = &launch->hosts->entries[i];
+		if (launch->sessions)
+			host_sessions_move(launch->sessions, &start->sessions.entries[i]);
 		if (launch->survivors)
-			survivors_give_session(launch->survivors, &start->sessions.entries[i]);
+			host_sessions_move(&launch->survivors->sessions,
+					   &start->sessions.entries[i]);
 		start->sessions.entries[i].rundir = start->rundir;
 	}
 	start->sessions.again =
@@ -100,7 +103,7 @@ static int open_sessions(struct start *start, struct error *err)
 	heartbeat_away(start->heartbeat); /* it serves control clients meanwhile */
 	failed = provision_hosts(&start->sessions, launch->hosts, launch->files, launch->fanout,
 				 status, errors);
-	if (launch->outputs && failed == 0)
+	if (launch->outputs && !start->sessions.binary_only && failed == 0)
 		failed = outputs_begin(launch->outputs, &start->sessions, status, errors);
 	addresses_resolve(&start->sessions, launch->fanout);
 	heartbeat_back(start->heartbeat);
@@ -215,6 +218,8 @@ static int seat_all(struct start *start, struct error *err)
 	}
 	if (start->launch->survivors)
 		survivors_release(start->launch->survivors);
+	if (start->launch->sessions && !start->launch->probe) /* the plan has left these out */
+		host_sessions_release(start->launch->sessions);
 	return start->launch->inherited ? divide_state_source(start, err) : 0;
 }
 
@@ -439,31 +444,39 @@ static void leave_hosts(struct start *start, bool has_run)
 					 launch->fanout);
 }
 
+/* Leaves the connections to the next launch. */
+static void return_sessions(struct start *start)
+{
+	struct host_sessions *kept = start->launch->sessions;
+
+	for (size_t i = 0; i < kept->count; i++) {
+		host_sessions_move(&start->sessions, &kept->entries[i]);
+		kept->entries[i].mark = kept->entries[i].rundir = NULL;
+	}
+}
+
+static enum supervise_end failed_start(const struct start *start, struct error *err)
+{
+	if (!stop_signal())
+		return start->lost ? SUPERVISE_LOST : SUPERVISE_FAILED;
+	error_set(err, "aborted by a request to stop while the workers started");
+	return SUPERVISE_ABORTED;
+}
+
 static enum supervise_end launch_run(struct start *start, struct error *err)
 {
 	struct launch *launch = start->launch;
 	struct supervise *supervision = &launch->supervise;
-	enum supervise_end end = SUPERVISE_FAILED;
+	enum supervise_end end;
 	bool only_collects = false;
 
-	start->heartbeat =
-		heartbeat_new(start->channels, &start->channel_count, supervision->server, err);
-	if (!start->heartbeat)
-		return SUPERVISE_FAILED;
 	if (open_sessions(start, err) < 0 || stop_signal() ||
 	    (only_collects = outputs_only_collect(launch->outputs)) || seat_all(start, err) < 0 ||
 	    (launch->handover.start && launch_hand_over(start, err) != 0) ||
 	    start_all(start, err) < 0) {
 		if (launch->handover.is_done)
 			return SUPERVISE_DONE;
-		if (stop_signal()) {
-			error_set(err, "aborted by a request to stop while the workers started");
-			end = SUPERVISE_ABORTED;
-		} else if (start->lost) {
-			end = SUPERVISE_LOST;
-		} else if (only_collects) {
-			end = SUPERVISE_DONE;
-		}
+		end = only_collects && !stop_signal() ? SUPERVISE_DONE : failed_start(start, err);
 	} else {
 		supervision->plan_of = plan_of;
 		supervision->arg = start;
@@ -481,7 +494,10 @@ static enum supervise_end launch_run(struct start *start, struct error *err)
 	if (launch->outputs)
 		outputs_end(launch->outputs, moment_of(supervision, end, err),
 			    end == SUPERVISE_LOST ? err->text : "", supervision->server);
-	leave_hosts(start, supervision->channels || only_collects);
+	if (launch->probe && launch->sessions && end == SUPERVISE_DONE)
+		return_sessions(start);
+	else
+		leave_hosts(start, supervision->channels || only_collects);
 	return end;
 }
 
@@ -491,7 +507,8 @@ static void release(struct start *start)
 	relays_free(start->relays);
 	heartbeat_free(start->heartbeat);
 	if (start->launch->survivors && !start->launch->handover.is_done) {
-		memcpy(start->launch->survivors->mark, start->mark, sizeof(start->mark));
+		if (start->mark[0])
+			memcpy(start->launch->survivors->mark, start->mark, sizeof(start->mark));
 		survivors_take(start->launch->survivors, &start->sessions, start->channels,
 			       start->channel_count);
 	}
@@ -507,19 +524,47 @@ static void release(struct start *start)
 	free(start->channels);
 }
 
-enum supervise_end launch(struct launch *launch, struct error *err)
+static int start_open(struct start *start, struct error *err)
 {
-	struct start start = { .launch = launch,
-			       .plan.world = (uint32_t)hosts_slots(launch->hosts) };
-	enum supervise_end end = SUPERVISE_FAILED;
+	struct launch *launch = start->launch;
 
 	launch->supervise.stop_deadline = INFINITY;
 	if (check_hosts(launch, err) < 0)
-		return SUPERVISE_FAILED;
+		return -1;
 	limit_core_dumps();
-	start.channels = xcalloc(hosts_slots(launch->hosts), sizeof(*start.channels));
-	start.rundir = launch->rundir ? rundir_id(launch->rundir) : NULL;
-	if (make_plan(&start, err) == 0)
+	start->channels = xcalloc(hosts_slots(launch->hosts), sizeof(*start->channels));
+	start->rundir = launch->rundir ? rundir_id(launch->rundir) : NULL;
+	start->heartbeat = heartbeat_new(start->channels, &start->channel_count,
+					 launch->supervise.server, err);
+	return start->heartbeat ? 0 : -1;
+}
+
+enum supervise_end launch_provision(struct launch *launch, struct error *err)
+{
+	struct start start = { .launch = launch, .sessions.binary_only = true };
+	enum supervise_end end = SUPERVISE_DONE;
+
+	if (start_open(&start, err) < 0 || open_sessions(&start, err) < 0 || stop_signal())
+		end = failed_start(&start, err);
+	for (size_t i = 0; i < start.sessions.count; i++)
+		start.sessions.entries[i].rundir = NULL;
+	/* Connections of waiting workers stay with the survivors, where no probe can close them. */
+	if (end == SUPERVISE_DONE && !(launch->survivors && launch->survivors->count)) {
+		*launch->sessions = start.sessions;
+		start.sessions = (struct host_sessions){ 0 };
+	}
+	release(&start);
+	return end;
+}
+
+enum supervise_end launch(struct launch *launch, struct error *err)
+{
+	struct start start = { .launch = launch,
+			       .sessions.binary_only = launch->binary_only,
+			       .plan.world = (uint32_t)hosts_slots(launch->hosts) };
+	enum supervise_end end = SUPERVISE_FAILED;
+
+	if (start_open(&start, err) == 0 && make_plan(&start, err) == 0)
 		end = launch_run(&start, err);
 	release(&start);
 	return end;

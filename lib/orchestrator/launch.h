@@ -29,6 +29,10 @@ struct launch_handover {
 struct launch {
 	const struct hosts *hosts;
 	const struct provision_files *files;
+	/* Connections from launch_provision, which the launch takes; may be NULL. A successful
+	 * probe returns them. */
+	struct host_sessions *sessions;
+	bool binary_only;	     /* the workers need neither data nor an environment */
 	const struct rundir *rundir; /* NULL: no logs are kept */
 	const char *recipe;	     /* resolved, as text */
 	bool threads;		     /* the transport runs all ranks as threads of one process */
@@ -54,6 +58,9 @@ struct launch {
 	struct supervise supervise;
 };
 
+/* Connects to the hosts and uploads the binary. Leaves the connections in launch->sessions, or in
+ * launch->survivors if workers are waiting. Fails as `launch` does. */
+enum supervise_end launch_provision(struct launch *launch, struct error *err);
 /* Blocks until the run has ended and all workers except survivors have exited. Returns FAILED if
  * workers could not be started; `report` then lists every host's error, and `err` has the first. */
 enum supervise_end launch(struct launch *launch, struct error *err);

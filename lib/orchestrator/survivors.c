@@ -109,21 +109,6 @@ void survivors_take(struct survivors *survivors, struct host_sessions *sessions,
 		log_warn("%s", err.text);
 }
 
-void survivors_give_session(struct survivors *survivors, struct host_session *out)
-{
-	for (size_t i = 0; i < survivors->sessions.count; i++) {
-		struct host_session *session = &survivors->sessions.entries[i];
-		const struct host *host = out->host;
-
-		if (!session->ssh || strcmp(session->host->name, host->name) != 0)
-			continue;
-		*out = *session;
-		out->host = host;
-		*session = (struct host_session){ .host = session->host };
-		return;
-	}
-}
-
 /* True if `kept` is the better one to start from: newer, or of a lower rank, as of a checkpoint. */
 static bool survivors_prefer(const struct view_kept *kept, const struct view_kept *best)
 {

@@ -31,8 +31,6 @@ struct survivors {
  * keeps the rest. */
 void survivors_take(struct survivors *survivors, struct host_sessions *sessions,
 		    struct channel *channels, size_t count);
-/* Moves the session for out->host to *out, if there is one. */
-void survivors_give_session(struct survivors *survivors, struct host_session *out);
 /* Moves the worker with the newest state on that host to *out; false: there is none left. */
 bool survivors_give_worker(struct survivors *survivors, const struct host *host, uint32_t slot,
 			   struct channel *out);

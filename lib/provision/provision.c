@@ -310,6 +310,25 @@ static bool is_refused(const struct host_sessions *sessions, const struct upload
 	return upload->status[i] < 0;
 }
 
+/* Uploads the data, ends the upload in its sources, and builds the environment. */
+static void provide_data(struct upload *upload, bool joins)
+{
+	struct upload_sources *sources = upload->files->sources;
+	const struct host_session *sessions = upload->sessions;
+
+	if (!joins)
+		upload_data(upload);
+	else if (upload->status[0] == 0 && (sessions->lacks_program || sessions->lacks_data))
+		upload_to_joiner(upload);
+	else
+		upload_sources_begin(sources);
+	for (size_t i = 0; i < upload->count; i++)
+		if (upload->status[i] == 0 && sessions[i].ssh)
+			upload_sources_add(sources, sessions[i].host);
+	upload_sources_end(sources);
+	environment_build(upload);
+}
+
 size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
 		       const struct provision_files *files, size_t width, int *status,
 		       struct error *errors)
@@ -320,6 +339,7 @@ size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
 				 .width = width,
 				 .status = status,
 				 .errors = errors };
+	bool begins = !out->joins && !out->binary_only;
 
 	if (!out->entries)
 		out->entries = xcalloc(hosts->count, sizeof(*out->entries));
@@ -332,27 +352,16 @@ size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
 	}
 	if (!files || files->open) /* nothing is uploaded */
 		return fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
-	if (!out->joins)
+	if (begins)
 		upload_sources_begin(files->sources);
 	fanout(hosts->count, width, open_one, &opening, status, errors, out->stop);
 	out->refused = is_refused(out, &upload);
-	if (out->refused) {
-		upload_sources_end(files->sources);
-		return count_failed(&upload);
-	}
-	if (!out->joins) {
+	if (!out->refused && !out->joins)
 		upload_program(&upload);
-		upload_data(&upload);
-	} else if (status[0] == 0 && (out->entries->lacks_program || out->entries->lacks_data)) {
-		upload_to_joiner(&upload);
-	} else {
-		upload_sources_begin(files->sources);
-	}
-	for (size_t i = 0; i < hosts->count; i++)
-		if (status[i] == 0 && out->entries[i].ssh)
-			upload_sources_add(files->sources, &hosts->entries[i]);
-	upload_sources_end(files->sources);
-	environment_build(&upload);
+	if (!out->refused && !out->binary_only)
+		provide_data(&upload, out->joins);
+	else if (begins)
+		upload_sources_end(files->sources);
 	return count_failed(&upload);
 }
 

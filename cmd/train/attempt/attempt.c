@@ -349,6 +349,7 @@ static struct launch new_launch(struct attempt *attempt, struct train *train)
 		.fanout = train->flags->fanout,
 		.supervise = { .programs = attempt->programs.command ? &attempt->programs : NULL,
 			       .collect = &attempt->collect,
+			       .server = train->server,
 			       .stores = train_uses_stores(train) ? &train->stores : NULL,
 			       .restore_dir = train->restore_dir,
 			       .restore = train->restore.step ? &train->restore : NULL,
@@ -384,6 +385,13 @@ void attempt_prepare(struct attempt *attempt, struct train *train)
 		train->plan.planner->launch(train, attempt);
 }
 
+int attempt_provision(struct attempt *attempt)
+{
+	attempt->collect = attempt_collect(attempt->train);
+	attempt->end = launch_provision(&attempt->launched, &attempt->err);
+	return attempt->end == SUPERVISE_DONE ? 0 : -1;
+}
+
 int attempt_run(struct attempt *attempt)
 {
 	struct supervise *supervise = &attempt->launched.supervise;
@@ -404,7 +412,6 @@ int attempt_run(struct attempt *attempt)
 		supervise->outlined = outlined;
 		supervise->outlined_arg = attempt;
 	}
-	supervise->server = train->server;
 	supervise->alerts = &train->alerts;
 	if (roles[train->role].reports || train->begun) {
 		command_log_restart(train);
@@ -426,11 +433,16 @@ int attempt_run(struct attempt *attempt)
 
 struct progress_totals attempt_totals(const struct attempt *attempt)
 {
-	struct progress_totals totals =
-		attempt->launched.supervise.programs
-			? programs_totals(&attempt->programs)
-			: progress_totals(attempt->launched.supervise.progress);
+	const struct supervise *supervise = &attempt->launched.supervise;
+	struct progress_totals totals = attempt->train->totals;
 
+	if (!supervise->progress && job_kind(&attempt->train->load->job)->synchronises) {
+		totals.here_s = 0; /* no worker was started */
+		totals.command = attempt->programs.command;
+		return totals;
+	}
+	totals = supervise->programs ? programs_totals(&attempt->programs)
+				     : progress_totals(supervise->progress);
 	totals.epsilon = fmax(totals.epsilon, attempt->reserved);
 	return totals;
 }

@@ -25,7 +25,9 @@ struct attempt {
 
 /* Fills a zeroed attempt from the hosts, plan and checkpoint of `train`. */
 void attempt_prepare(struct attempt *attempt, struct train *train);
-/* Trains. Returns -1 with attempt->err if no worker was launched. */
+/* Connects to the hosts and uploads the binary. On failure, the attempt has ended. */
+int attempt_provision(struct attempt *attempt);
+/* Uploads the data, and trains. Returns -1 with attempt->err if no worker was launched. */
 int attempt_run(struct attempt *attempt);
 /* Describes later checkpoints by the recipe and the decisions as they are now. */
 void attempt_refresh(struct attempt *attempt);

@@ -78,6 +78,8 @@ enum supervise_end probe_launch(struct probe_launch *probe, struct error *err)
 	struct launch launched = {
 		.hosts = probe->hosts,
 		.files = probe->files,
+		.sessions = probe->sessions,
+		.binary_only = probe->binary_only,
 		.recipe = probe->recipe,
 		.threads = probe->threads,
 		.fanout = probe->fanout,

@@ -10,6 +10,7 @@
 #include "lib/survey/survey_text.h"
 
 struct error;
+struct host_sessions;
 struct hosts;
 struct control_server;
 struct provision_files;
@@ -21,8 +22,10 @@ extern const char probe_recipe[];
 struct probe_launch {
 	const struct hosts *hosts;	     /* in: one rank per slot */
 	const struct provision_files *files; /* in */
-	const char *recipe;		     /* in: resolved; for its transport */
-	bool threads;			     /* in: `threads` and `fanout` as in struct launch */
+	struct host_sessions *sessions;	     /* in: this and the next as in struct launch */
+	bool binary_only;
+	const char *recipe; /* in: resolved; for its transport */
+	bool threads;	    /* in: `threads` and `fanout` as in struct launch */
 	size_t fanout;
 	struct survey_params params; /* in: except groups, which come from the hosts */
 	const size_t *slots;	     /* in: training ranks per host, for trial steps; NULL: none */

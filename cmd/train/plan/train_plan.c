@@ -4,12 +4,10 @@
 #include <string.h>
 
 #include "cmd/cli/cmd.h"
-#include "cmd/cli/output.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/inputs/train_files.h"
 #include "cmd/train/plan/fixed.h"
 #include "cmd/train/plan/train_layout.h"
-#include "cmd/train/plan/train_probe.h"
 #include "cmd/train/state/train.h"
 #include "lib/base/error.h"
 #include "lib/base/fields.h"
@@ -150,16 +148,39 @@ static int write_files(const struct train *train, struct error *err)
 	return 0;
 }
 
+struct acquire_env train_plan_env(struct train *train)
+{
+	return (struct acquire_env){ .network = train_network(train),
+				     .load = train->load,
+				     .files = &train->files,
+				     .flags = train->flags,
+				     .server = train->server,
+				     .elastic = train->elastic ? &train->pool->hooks : NULL,
+				     .begun = train->begun };
+}
+
+bool train_plan_reuse(struct train *train)
+{
+	struct acquire_env env = train_plan_env(train);
+
+	return network_reuse(&train->plan, &env);
+}
+
 int train_plan_make(struct train *train)
 {
+	struct train_plan *plan = &train->plan;
+	int status = train_plan_choose(train);
 	struct error err;
-	int status = train_probe(train);
 
-	if (status == EXIT_DONE)
-		status = train_plan_choose(train);
-	if (status == EXIT_DONE && !train->plan.restored && write_files(train, &err) < 0)
-		status = output_failure(EXIT_FAILED, &err);
-	return status;
+	if (status != EXIT_DONE)
+		return status;
+	if (train->elastic && plan->source == NETWORK_PROBE) {
+		links_release(&plan->known);
+		links_copy(&plan->known, &plan->rank_plan.links);
+	}
+	if ((!plan->restored && write_files(train, &err) < 0) || train_record(train, &err) < 0)
+		return train_give_up(train, EXIT_FAILED, &err);
+	return EXIT_DONE;
 }
 
 int train_plan_complete(struct train *train, struct error *err)
@@ -182,25 +203,10 @@ static void clear_plan(struct train_plan *plan)
 				     .known = plan->known };
 }
 
-int train_plan_renew(struct train *train)
+int train_plan_renew(struct train *train, struct error *err)
 {
-	struct network_env env = train_network(train);
-	struct train_plan *plan = &train->plan;
-	struct error err;
-	int status;
-
-	clear_plan(plan);
-	if (train_plan_prepare(train, &err) < 0)
-		return train_give_up(train, EXIT_FAILED, &err);
-	if (plan->source == NETWORK_PROBE && plan->known.hosts > 0 &&
-	    network_select(&plan->rank_plan, &env, &plan->known, &err) == 0)
-		plan->source = NETWORK_FILE;
-	status = train_plan_make(train);
-	if (status == EXIT_DONE && plan->source == NETWORK_PROBE) {
-		links_release(&plan->known);
-		links_copy(&plan->known, &plan->rank_plan.links);
-	}
-	return status;
+	clear_plan(&train->plan);
+	return train_plan_prepare(train, err);
 }
 
 const struct plan *train_plan_chosen(const struct train *train)

@@ -4,6 +4,8 @@
 
 #include <stdbool.h>
 
+#include "cmd/train/plan/acquire.h"
+
 struct error;
 struct json;
 struct links;
@@ -21,14 +23,15 @@ int train_plan_adopt(struct train *train, const struct json *request, struct err
 /* Plans with the known links and applies the choice to the recipe. Logs failures and returns the
  * exit status. */
 int train_plan_choose(struct train *train);
-/* Measures the links if needed, chooses a plan, and writes links.json and plan.json to the run
- * directory. Logs failures and returns the exit status. */
+/* Returns the inputs of network_acquire, except the sessions and the report. */
+struct acquire_env train_plan_env(struct train *train);
+bool train_plan_reuse(struct train *train); /* network_reuse, for a dry run */
+/* Like train_plan_choose, and records the links, the plan and the recipe in the run directory. */
 int train_plan_make(struct train *train);
 /* Chooses a pending plan for the model in load->outline, and records it with the final recipe. */
 int train_plan_complete(struct train *train, struct error *err);
-/* Like train_plan_make, for the current hosts of an elastic run. Measures the links only if a host
- * is new. Returns EXIT_LOST if a host is lost meanwhile. */
-int train_plan_renew(struct train *train);
+/* Discards the plan of an elastic run, and prepares a plan for its current hosts. */
+int train_plan_renew(struct train *train, struct error *err);
 
 /* Writes links.json to the run directory. */
 int train_plan_write_links(const struct train *train, const struct links *links, struct error *err);

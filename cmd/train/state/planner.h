@@ -55,7 +55,7 @@ extern const struct planner auto_planner;
 struct train_plan {
 	const struct planner *planner; /* set by train_plan_open */
 	void *state;
-	struct links known; /* links of all measured hosts, for train_plan_renew and uploads */
+	struct links known; /* links of all measured hosts, for later attempts and uploads */
 
 	/* For the current hosts. */
 	enum network_source source;

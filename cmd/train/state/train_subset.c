@@ -99,9 +99,11 @@ void train_subset_narrow(struct train_subset *subset, const char *const *hosts, 
 	struct opt_texts kept = { 0 };
 	bool emulated = subset->load->job.params.emulate;
 	size_t count = 0, left = world;
+	struct host *entries;
 
 	if (!subset->elastic && subset->all.count == 0)
 		train_subset_apply(subset);
+	entries = xcalloc(subset->hosts->count, sizeof(*entries));
 	for (size_t i = 0; i < subset->hosts->count; i++) {
 		struct host host = subset->hosts->entries[i];
 
@@ -109,8 +111,12 @@ void train_subset_narrow(struct train_subset *subset, const char *const *hosts, 
 				      : count_name(hosts, world, host.name);
 		left -= host.slots;
 		if (host.slots)
-			subset->hosts->entries[count++] = host;
+			entries[count++] = host;
 	}
+	/* Open sessions borrow the old array. An elastic run frees the current array itself. */
+	ARRAY_APPEND(subset->selections, subset->selection_count,
+		     subset->elastic ? subset->hosts->entries : entries);
+	subset->hosts->entries = entries;
 	subset->hosts->count = count;
 	if (subset->elastic) /* its members follow the names, and the spare ones must return */
 		return;

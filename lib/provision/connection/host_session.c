@@ -456,6 +456,21 @@ const char *addresses_towards(const struct host_sessions *sessions, size_t i)
 	return "";
 }
 
+void host_sessions_move(struct host_sessions *from, struct host_session *out)
+{
+	for (size_t i = 0; i < from->count; i++) {
+		struct host_session *session = &from->entries[i];
+		const struct host *host = out->host;
+
+		if (!session->ssh || strcmp(session->host->name, host->name) != 0)
+			continue;
+		*out = *session;
+		out->host = host;
+		*session = (struct host_session){ .host = session->host };
+		return;
+	}
+}
+
 void host_sessions_release(struct host_sessions *sessions)
 {
 	for (size_t i = 0; i < sessions->count; i++)

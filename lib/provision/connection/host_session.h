@@ -55,10 +55,11 @@ struct host_sessions {
 	/* in: the run may have used these hosts before. On newly connected hosts, kill leftover
 	 * processes that are marked with `rundir` and the host's name. */
 	bool again;
-	bool admits;  /* in: apply provision_files.admit */
-	bool refused; /* out: it failed, and nothing was uploaded */
-	bool joins;   /* in: a single host is joining a run and can fetch files from the other hosts
-		       */
+	bool binary_only; /* in: the data and the environment follow in a later call */
+	bool admits;	  /* in: apply provision_files.admit */
+	bool refused;	  /* out: it failed, and nothing was uploaded */
+	bool joins; /* in: a single host is joining a run and can fetch files from the other hosts
+		     */
 };
 
 /* Appends shell commands that set `variable` to the host's cache directory. */
@@ -85,6 +86,8 @@ void host_session_release(struct host_session *session);
  * its path. Skips unreachable hosts. */
 void host_sessions_tidy(const struct host_sessions *sessions, const struct workdir *workdir,
 			size_t width);
+/* Moves the open session of the host that has the name of out->host, if there is one. */
+void host_sessions_move(struct host_sessions *from, struct host_session *out);
 void host_sessions_release(struct host_sessions *sessions);
 
 /* Sets any missing `address` of the open sessions, `width` in parallel; may block on DNS. */
