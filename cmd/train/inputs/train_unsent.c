@@ -196,7 +196,7 @@ void train_unsent_explain(struct error *why, const struct provision_files *files
 
 	if (!files->inputs)
 		return;
-	rest = text = xasprintf("%s\n%s", why->text, report);
+	rest = text = xasprintf("%s\n%s", why->text, report ? report : "");
 	for (const char *line; !advice && (line = strsep(&rest, "\n"));)
 		if (!(advice = search_module(files, line)) && reports_missing(line))
 			advice = search_line(files, line);
