@@ -27,12 +27,13 @@ results() { # DIR
 	adopt gloo --launch "${kinds[@]}" # as torchrun does, which fails in Debian 12
 	decide '0 12 exact sync=bsp,compress=none'
 	run -0 adopt run "--emulate slow.yaml --auto --set plan.replay=replay.json" "${kinds[@]}"
-	refute_output --partial "changes during training"
+	refute_output --regexp "changes during training|own collective"
 	assert_equal "$(results run | wc -l)" 12
 	assert_equal "$(results run)" "$(results gloo)"
 }
 
 @test "--auto keeps the weights equal once a buffer changes, and sends no constants or caches" {
+	sed -i s/7ms/40ms/ slow.yaml # favours local steps
 	adopt run "--emulate slow.yaml --auto" first alone cache
 	assert_equal "$(json '{d["level"] for d in it["decisions"]} - {"exact", "quantised"}' <run/result.json)" "set()"
 	assert_equal "$(results run | uniq | cut -d ' ' -f 2,4 | xargs)" \

@@ -59,10 +59,11 @@ class Usage:
 
     def caller(self) -> str:
         """Returns the innermost line outside PyTorch and this package, if waits are watched.
-        The collectives of FSDP, of distributed checkpoints and of `Sums` have none."""
+        The collectives of FSDP, DDP's buffers, distributed checkpoints and `Sums` have none."""
         frame: FrameType | None = sys._getframe() if self._skipped else None
         while frame and frame.f_code.co_filename.startswith(self._skipped):
-            if any(part in frame.f_code.co_filename for part in MANAGED):
+            code = frame.f_code
+            if code.co_name == "_sync_buffers" or any(part in code.co_filename for part in MANAGED):
                 return ""
             frame = frame.f_back
         if not frame:
