@@ -169,6 +169,7 @@ int network_read(struct rank_plan *out, const struct network_env *env, struct er
 /* Copies the measurements of each host's first rank, `first` [hosts]; -1: the host has no rank. */
 static void copy_measured(struct links *links, const struct links *measured, const int *first)
 {
+	links->incomplete = measured->incomplete;
 	for (size_t a = 0; a < links->hosts; a++)
 		for (size_t b = 0; b < links->hosts; b++)
 			if (first[a] >= 0 && first[b] >= 0)
@@ -240,6 +241,15 @@ void network_log_reuse(double age_s)
 		 units_show_seconds(age_s).text);
 }
 
+void network_warn_incomplete(const struct links *links)
+{
+	if (links->incomplete)
+		log_warn_lines("the probe did not finish, so the network is unknown and the plan "
+			       "may be slow; allow more time with plan.probe_seconds or `dstrain "
+			       "probe --seconds`\n",
+			       LOG_ONCE);
+}
+
 static int read_probed(struct links *out, const struct hosts *hosts, struct error *err)
 {
 	double age_s = -1;
@@ -269,6 +279,7 @@ int network_from_flags(struct rank_plan *out, size_t **slots, const struct job_f
 	if ((flags->links && flags->hosts && select_hosts(links, &hosts, err) < 0) ||
 	    (script.table && links_check_rated(links, err) < 0))
 		return error_prefix(err, "%s", flags->links);
+	network_warn_incomplete(links);
 	*slots = xcalloc(links->hosts, sizeof(size_t));
 	for (size_t h = 0; h < links->hosts; h++)
 		if (flags->hosts)

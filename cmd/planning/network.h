@@ -81,6 +81,8 @@ int network_find_rates(struct links *links, const struct network_env *env, enum 
 		       double *age_s, struct error *err);
 /* Logs that the links come from the cache. */
 void network_log_reuse(double age_s);
+/* Warns once if the links come from an unfinished probe. */
+void network_warn_incomplete(const struct links *links);
 /* Drops compute times that may be those of another model, because the job's is not known yet. */
 void network_drop_times(struct links *links, const struct job *job);
 

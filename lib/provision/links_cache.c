@@ -29,6 +29,9 @@
 
 enum { ENTRIES = 16, ENTRY_BYTES = 4 << 20, DIGITS = 16 };
 
+/* Entries without this format may come from unfinished probes. */
+enum { FORMAT = 2 };
+
 struct cached {
 	char *path;
 	double age_s;
@@ -80,13 +83,13 @@ static void rename_host(struct links *links, size_t host, const char *name)
 	links->names[host] = xstrdup(name);
 }
 
-/* False if two hosts have the same identity, or if the rate of a pair is unknown. */
+/* False if two hosts have the same identity, or if the measurement is unfinished. */
 static bool is_usable(const struct links *links)
 {
 	for (size_t host = 0; host < links->hosts; host++)
 		if (links_find(links, links->names[host]) != host)
 			return false;
-	return links_have_all_rates(links);
+	return !links->incomplete && links_have_all_rates(links);
 }
 
 static int by_age(const void *left, const void *right)
@@ -143,6 +146,7 @@ static void write_entry(const struct links *links, const char *dir, enum links_q
 	buf_addf(&names, "%d", (int)quality);
 	name = short_digest(&names);
 	path = path_join(dir, name);
+	json_add_count(json, "format", FORMAT);
 	json_add_count(json, "quality", quality);
 	json_print(json, 0, &text);
 	if (text.length <= ENTRY_BYTES && dir_make(dir, IGNORE_ERROR) == 0 &&
@@ -180,7 +184,8 @@ static bool read_entry(struct links *out, const char *path, const struct opt_tex
 {
 	SCOPED_JSON struct json *json = file_read_json(path, ENTRY_BYTES);
 	struct links all = { 0 }, selected = { 0 };
-	bool found = json && json_get_count(json, "quality", LINKS_BRIEF) >= least &&
+	bool found = json_get_count(json, "format", 0) == FORMAT &&
+		     json_get_count(json, "quality", LINKS_BRIEF) >= least &&
 		     links_from_json(&all, json, IGNORE_ERROR) == 0 &&
 		     links_select(&selected, &all, (const char *const *)identities->values,
 				  identities->count, IGNORE_ERROR) == 0 &&

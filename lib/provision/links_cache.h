@@ -15,7 +15,7 @@ struct links;
 enum links_quality { LINKS_BRIEF, LINKS_PROBED };
 
 /* Stores links that were just measured on a real network, without compute times. Does nothing
- * unless they have several hosts, all named in `hosts` and identified, and a rate for every pair.
+ * unless they have several hosts, all named in `hosts` and identified, and are complete.
  */
 void links_cache_store(const struct links *links, const struct hosts *hosts,
 		       enum links_quality quality);

@@ -94,8 +94,10 @@ static enum supervise_end run_probe(struct train_plan *plan, const struct acquir
 {
 	enum supervise_end end = probe_launch(probe, err);
 
-	if (end != SUPERVISE_DONE) /* its connections are closed */
-		host_sessions_release(env->sessions);
+	if (end != SUPERVISE_DONE) {
+		probe->report.links.incomplete = true;
+		host_sessions_release(env->sessions); /* the launch has closed them */
+	}
 	if (!allows_training(probe, what, end)) {
 		buf_addf(env->report, "%s", buf_text(&probe->failures));
 		return end;
@@ -213,7 +215,7 @@ bool network_reuse(struct train_plan *plan, const struct acquire_env *env)
 
 	if (plan->source != NETWORK_PROBE)
 		return false;
-	if (env->elastic && plan->known.hosts > 0 &&
+	if (env->elastic && plan->known.hosts > 0 && !plan->known.incomplete &&
 	    network_select(ranks, &env->network, &plan->known, IGNORE_ERROR) == 0) {
 		plan->source = NETWORK_FILE;
 		return true;

@@ -47,7 +47,8 @@ char *train_diagram(const struct train *train, const struct choice *choice)
 	network_outline(&hosts, &env);
 	if (hosts.world == 0 || !job_kind(env.job)->synchronises)
 		return NULL;
-	if (network_take_rates(&hosts.links, &train->plan.rank_plan.links, IGNORE_ERROR) < 0)
+	if (!train->plan.rank_plan.links.incomplete &&
+	    network_take_rates(&hosts.links, &train->plan.rank_plan.links, IGNORE_ERROR) < 0)
 		network_find_rates(&hosts.links, &env, NETWORK_FRESH_RATES, &age_s, IGNORE_ERROR);
 	if (age_s >= 0 && !train->plan.known.hosts) /* otherwise, the upload has logged it */
 		network_log_reuse(age_s);

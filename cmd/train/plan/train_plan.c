@@ -105,6 +105,7 @@ int train_plan_restore(struct train *train, struct error *err)
 
 int train_plan_choose(struct train *train)
 {
+	network_warn_incomplete(&train->plan.rank_plan.links);
 	return train->plan.planner->make(train);
 }
 

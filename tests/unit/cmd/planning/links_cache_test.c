@@ -3,14 +3,17 @@
 
 #include <glob.h>
 #include <math.h>
+#include <string.h>
 #include <utime.h>
 
 #include "cmd/planning/network.h"
+#include "lib/base/buf.h"
 #include "lib/base/memory.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
 #include "lib/provision/links_cache.h"
 #include "lib/system/clock.h"
+#include "lib/system/file.h"
 #include "tests/support/scratch.h"
 
 static char a[] = "a", b[] = "b", c[] = "c", one[] = "10.0.0.1", two[] = "10.0.0.2";
@@ -210,6 +213,37 @@ static void a_damaged_cache_is_ignored(void **state)
 	assert_true(load(three, 3) == 1);
 }
 
+static void an_unfinished_probe_is_not_cached(void **state)
+{
+	struct hosts hosts = { .entries = three, .count = 3 };
+	struct links links;
+
+	(void)state;
+	store(three, 3, 1);
+	assert_true(network_cached(&links, &hosts, NETWORK_FRESH_PROBE) >= 0);
+	links_pair(&links, 0, 1)->bytes_per_s = 7;
+	links.incomplete = true;
+	network_remember(&links, &hosts, false);
+	assert_true(load(three, 3) == 1);
+	links_release(&links);
+}
+
+static void an_entry_without_a_format_is_ignored(void **state)
+{
+	struct buf text = { 0 };
+	glob_t found = { 0 };
+
+	(void)state;
+	store(three, 3, 1);
+	assert_int_equal(glob("dstrain/links/*", 0, NULL, &found), 0);
+	assert_int_equal(file_read(&text, found.gl_pathv[0], SIZE_MAX / 2, IGNORE_ERROR), 0);
+	strstr(text.data, "\"format\"")[1] = 'x';
+	write_text(found.gl_pathv[0], buf_text(&text));
+	assert_true(load(three, 3) == 0);
+	buf_release(&text);
+	globfree(&found);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -223,6 +257,8 @@ int main(void)
 		cmocka_unit_test_setup(a_brief_measurement_does_not_replace_a_probe, empty_cache),
 		cmocka_unit_test_setup(a_measurement_is_fresh_for_minutes, empty_cache),
 		cmocka_unit_test_setup(the_number_of_entries_is_bounded, empty_cache),
+		cmocka_unit_test_setup(an_unfinished_probe_is_not_cached, empty_cache),
+		cmocka_unit_test_setup(an_entry_without_a_format_is_ignored, empty_cache),
 		cmocka_unit_test_setup(a_damaged_cache_is_ignored, empty_cache),
 	};
 
