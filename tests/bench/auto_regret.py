@@ -70,7 +70,7 @@ class Case:
         self.links = auto_networks.write(self.network.links, self.stem)
         self.emulated = ["--emulate", self.links, *self.compute(ranks), *sets(*self.network.faults)]
         auto = [*self.emulated, "--auto", *sets(*args.set)]
-        self.autos = {"auto": [*auto, *sets("plan.links=probe")]}
+        self.autos = {"auto": [*auto, *sets("plan.links=none")]}
         if situation == "office":
             self.autos["auto, known links"] = [*auto, "--links", self.links]
         self.hand = self.hand_choices()

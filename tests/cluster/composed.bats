@@ -16,7 +16,7 @@ setup_file() {
 matches() { # RATE TOLERANCE ARGUMENT...
 	lab rate h2.up "$1"
 	rm -rf run
-	run user run --hosts hosts.yaml --run-dir run --auto --set plan.links=probe "${@:3}"
+	run user run --hosts hosts.yaml --run-dir run --auto --set plan.links=none "${@:3}"
 	if [ "$status" != 0 ]; then
 		assert_regex "${lines[-1]}" "out/all"
 		return

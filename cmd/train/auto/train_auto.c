@@ -68,11 +68,28 @@ static int find_network(struct train *train, struct error *err)
 				  err);
 }
 
+/* Without this request, the ranks measure the links briefly themselves. */
+static bool wants_probe(const struct train *train)
+{
+	const struct rank_plan *rank_plan = &train->plan.rank_plan;
+
+	if (!rank_plan->world || train_auto_of(train)->replay.count)
+		return false;
+	return strcmp(train->load->job.plan.links, "probe") == 0 &&
+	       !links_have_any_rate(&rank_plan->links);
+}
+
 static int auto_prepare(struct train *train, struct error *err)
 {
 	if (!train->load->recorded && train_replay_check(train, err) < 0)
 		return -1;
-	return find_network(train, err);
+	if (find_network(train, err) < 0)
+		return -1;
+	if (wants_probe(train)) {
+		rank_plan_release(&train->plan.rank_plan);
+		train->plan.source = NETWORK_PROBE;
+	}
+	return 0;
 }
 
 static int auto_restore(struct train *train, struct error *err)
@@ -239,6 +256,11 @@ static int make_plan(struct train *train, struct error *err)
 	state->written = numbers_min(state->written, state->decisions.count);
 	train_replay_advance(train, step);
 	note_hosts(train);
+	if (train->plan.source != NETWORK_NONE && !rank_plan->links.incomplete) {
+		links_release(&state->known);
+		links_copy(&state->known, &rank_plan->links);
+	}
+	train->plan.source = NETWORK_NONE; /* later attempts use the ranks' reports */
 	rank_plan_release(rank_plan);
 	if (train_replay_check(train, err) < 0 || find_network(train, err) < 0)
 		return -1;

@@ -44,7 +44,7 @@ on() { # NETWORK [FLAGS]
 }
 
 @test "a tiny model moves to one host once the links are measured, which a replay repeats" {
-	on far --auto --set plan.max_level=quantised --set plan.links=probe --set train.steps=1000 --json >result
+	on far --auto --set plan.max_level=quantised --set plan.links=none --set train.steps=1000 --json >result
 	assert_equal "$(json 'it["world"], it["step"], it["start_step"]' <result)" '(1, 1000, 0)'
 	jq -se 'map(select(.kind == "decision"))[1] | .step == 0 and (.keeps | length) == 1' run/metrics.jsonl
 	assert_equal "$(grep -c '"kind":"step"' run/metrics.jsonl)" 1000
