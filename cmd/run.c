@@ -26,7 +26,8 @@
 static int dry_run(struct train *train)
 {
 	bool has_links = train->plan.source != NETWORK_PROBE ||
-			 (train_plan_reuse(train) && train->load->job.data.entry);
+			 (train_plan_reuse(train) &&
+			  (train->load->job.data.entry || train->plan.is_optional));
 	bool known = has_links && !job_data_on_hosts(&train->load->job);
 	int status = known ? train_plan_choose(train) : EXIT_DONE;
 	struct error err;

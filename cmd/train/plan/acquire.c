@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "cmd/cli/train_flags.h"
+#include "cmd/planning/workload.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/plan/probe_launch.h"
 #include "cmd/train/state/planner.h"
@@ -29,6 +30,12 @@
 #define LARGE_BYTES    (16 << 20)
 #define SLOW_BYTES_S   4e6
 #define UPLOAD_PROBE_S 20.0
+
+/* An optional plan gets a probe if, even on a fast network, its sums take noticeable time in each
+ * step, and several times the probe's limit in all. The ranks detect a slow network themselves. */
+#define FAST_BYTES_S 125e6
+#define NOTICEABLE_S 0.01
+#define REPAYMENT    4
 
 enum measurement {
 	MEASURE_ALL,
@@ -78,7 +85,7 @@ static int take_links(struct train_plan *plan, const struct acquire_env *env,
 	if (what == MEASURE_ALL || what == MEASURE_LINKS)
 		return network_measured(&plan->rank_plan, &env->network, measured, err);
 	if (measured && what == MEASURE_UPLOAD) {
-		links_copy(&plan->known, measured);
+		links_copy(&plan->wiring, measured);
 	} else if (measured) {
 		links->compute_s = TAKE(measured->compute_s);
 		memcpy(links->machines, measured->machines,
@@ -208,6 +215,28 @@ static bool needs_route(const struct acquire_env *env, uint64_t least_bytes)
 	       provision_data_bytes(env->files) >= least_bytes;
 }
 
+/* A ring sends each byte about twice. A run of unknown length, such as a script's, does not wait.
+ */
+static bool repays_probe(const struct acquire_env *env)
+{
+	const struct job *job = &env->load->job;
+	struct workload_env input = { .load = env->load,
+				      .world = (int)hosts_slots(env->network.hosts),
+				      .small_data = env->small_data };
+	SCOPED(workload_release) struct workload workload = workload_new(&input);
+	double step_s, total_s;
+
+	if (env->begun || env->network.hosts->count < 3)
+		return false;
+	if (!job_only_sums(job) || !workload_outline(&workload, job))
+		return false;
+	step_s = 2 * workload.plan.bytes / FAST_BYTES_S;
+	total_s = step_s * ((double)env->load->steps - (double)env->start_step);
+	if (job->params.seconds > 0)
+		total_s = fmin(total_s, job->params.seconds);
+	return step_s >= NOTICEABLE_S && total_s >= REPAYMENT * job->plan.probe_s;
+}
+
 bool network_reuse(struct train_plan *plan, const struct acquire_env *env)
 {
 	struct rank_plan *ranks = &plan->rank_plan;
@@ -223,9 +252,14 @@ bool network_reuse(struct train_plan *plan, const struct acquire_env *env)
 	free(TAKE(ranks->host_of));
 	if (!links_are(env, "auto"))
 		return false;
-	age_s = network_cached(&ranks->links, env->network.hosts, NETWORK_FRESH_PROBE);
+	age_s = network_cached(&ranks->links, env->network.hosts,
+			       plan->is_optional ? NETWORK_LAST_PROBE : NETWORK_FRESH_PROBE);
+	if (age_s < 0 && plan->is_optional && !repays_probe(env))
+		plan->source = NETWORK_NONE;
 	if (age_s < 0)
-		return false;
+		return plan->source == NETWORK_NONE;
+	if (plan->is_optional) /* the order of a sum does not depend on the compute times */
+		plan->source = NETWORK_FILE;
 	ranks->host_of = rank_plan_host_of(env->network.hosts);
 	network_log_reuse(age_s);
 	return true;
@@ -246,22 +280,30 @@ static enum supervise_end probe_for_plan(struct train_plan *plan, const struct a
 	return end == SUPERVISE_DONE && times ? measure(plan, env, MEASURE_COMPUTE, err) : end;
 }
 
+/* An optional plan uses the result too. */
 static enum supervise_end probe_for_upload(struct train_plan *plan, const struct acquire_env *env,
 					   struct error *err)
 {
 	const struct hosts *hosts = env->network.hosts;
+	enum supervise_end end;
 	double age_s = -1;
 
-	env->files->links = &plan->known;
-	links_release(&plan->known);
+	env->files->links = &plan->wiring;
+	links_release(&plan->wiring);
 	if (links_are(env, "auto"))
-		age_s = network_cached(&plan->known, hosts, NETWORK_LAST_RATES);
+		age_s = network_cached(&plan->wiring, hosts, NETWORK_LAST_RATES);
 	if (age_s >= 0)
 		network_log_reuse(age_s);
 	if (age_s >= 0 || !needs_route(env, LARGE_BYTES) ||
 	    provision_count_lacking(hosts, env->files, env->flags->fanout) < 2)
 		return SUPERVISE_DONE;
-	return measure(plan, env, MEASURE_UPLOAD, err);
+	end = measure(plan, env, MEASURE_UPLOAD, err);
+	if (!plan->is_optional || plan->restored || !plan->wiring.hosts || plan->wiring.incomplete)
+		return end;
+	plan->source = NETWORK_FILE;
+	return network_measured(&plan->rank_plan, &env->network, &plan->wiring, err) < 0
+		       ? SUPERVISE_FAILED
+		       : end;
 }
 
 enum supervise_end network_acquire(struct train_plan *plan, const struct acquire_env *env,

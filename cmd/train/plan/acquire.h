@@ -21,14 +21,17 @@ struct acquire_env {
 	const struct supervise_elastic *elastic; /* NULL: a fixed run */
 	struct host_sessions *sessions;		 /* from launch_provision */
 	struct buf *report;			 /* receives the details of a failure */
-	bool begun;				 /* an earlier attempt has trained */
+	uint64_t start_step;
+	bool small_data; /* as in struct workload_env */
+	bool begun;	 /* an earlier attempt has trained */
 };
 
 /* Finds the links that the plan or a large upload needs. The planner has set plan->source, and has
  * read a file of links. Returns DONE if training can follow; otherwise `err` has the reason. */
 enum supervise_end network_acquire(struct train_plan *plan, const struct acquire_env *env,
 				   struct error *err);
-/* Takes the links from an earlier measurement instead of a probe, if possible. Contacts no host. */
+/* Avoids the probe of the links if possible: reuses a measurement, or gives up an optional plan
+ * that would not repay it. Returns true if so. Contacts no host. */
 bool network_reuse(struct train_plan *plan, const struct acquire_env *env);
 
 #endif

@@ -22,6 +22,7 @@
 #include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
+#include "lib/system/log.h"
 #include "runtime/job/job_auto.h"
 
 static int fixed_open(struct train *train, struct error *err)
@@ -45,12 +46,20 @@ enum network_source fixed_source(const struct train *train)
 	return network_source(&env, job_wants_plan(env.job) || plans_stages(train->load));
 }
 
-static int fixed_prepare(struct train *train, struct error *err)
+static bool is_optional(const struct job *job)
+{
+	return job_prefers_plan(job) && !job_wants_plan(job) &&
+	       strcmp(job->plan.links, "auto") == 0;
+}
+
+/* Two ranks have only one order. */
+static int prepare_new(struct train *train, struct error *err)
 {
 	struct network_env env = train_network(train);
 	struct train_plan *plan = &train->plan;
 
-	plan->source = fixed_source(train);
+	plan->source = plan->is_optional ? network_source(&env, hosts_slots(env.hosts) > 2)
+					 : fixed_source(train);
 	return plan->source == NETWORK_FILE ? network_read(&plan->rank_plan, &env, err) : 0;
 }
 
@@ -121,6 +130,19 @@ static int skip_plan(struct train *train, const char *why)
 	return EXIT_DONE;
 }
 
+/* An attached script is not started just for an optional plan. Training reports an invalid model.
+ */
+static int choose_optional(struct train *train)
+{
+	struct job_load *load = train->load;
+	struct model *model = NULL;
+
+	if (load->job.data.entry || load->outline)
+		job_load_build(load, hosts_slots(&train->hosts), &model, IGNORE_ERROR);
+	problems_release(&load->problems);
+	return model ? choose_for_model(train, model) : EXIT_DONE;
+}
+
 static int choose_sync(struct train *train)
 {
 	struct job_load *load = train->load;
@@ -150,6 +172,8 @@ static int choose_sync(struct train *train)
 	}
 	if (load->described && !load->outline && !load->model_env.plan_only)
 		return skip_plan(train, "the run was handed over without a plan");
+	if (plan->is_optional)
+		return choose_optional(train);
 	if (layout ? mesh_layout_slowest_part(&model, load, layout, &err) < 0
 		   : job_load_build(load, hosts_slots(&train->hosts), &model, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
@@ -243,14 +267,6 @@ static bool was_pending(const struct train *train)
 	       !run_file_exists(train->rundir.path, RUNDIR_PLAN);
 }
 
-/* Returns plan.json if it has a layout, otherwise NULL. Caller frees. */
-static struct json *read_saved_layout(const struct train *train)
-{
-	SCOPED_JSON struct json *json = run_file_json(train->rundir.path, RUNDIR_PLAN);
-
-	return json_get(json, "layout") ? TAKE(json) : NULL;
-}
-
 /* Reuses a saved layout with its plan, or else prepares new ones. */
 static int restore_layout(struct train *train, const struct json *json, struct error *err)
 {
@@ -258,7 +274,7 @@ static int restore_layout(struct train *train, const struct json *json, struct e
 
 	train->plan.restored = kind && train_layout_restore(train, json);
 	if (!train->plan.restored)
-		return fixed_prepare(train, err);
+		return prepare_new(train, err);
 	return strcmp(kind, PLANNING_NONE) == 0 ? 0 : take_plan(train, json, err);
 }
 
@@ -276,26 +292,59 @@ static bool replans(const struct train *train)
 	return false;
 }
 
+/* Keeps the saved plan, or the lack of a plan, while it fits the hosts. The sums then round as they
+ * did before, whatever has been measured since. */
+static bool restore_optional(struct train *train)
+{
+	SCOPED_JSON struct json *json = run_file_json(train->rundir.path, RUNDIR_PLAN);
+	struct train_plan *plan = &train->plan;
+
+	if (!json && !job_kind(&train->load->job)->has_checkpoints) /* links.json: it was pending */
+		return !run_file_exists(train->rundir.path, RUNDIR_LINKS);
+	if (!json || json_has_text(json, "kind", PLANNING_NONE))
+		return train->restore.world == hosts_slots(&train->hosts);
+	if (!json_get(json, "optional") || take_plan(train, json, IGNORE_ERROR) < 0) {
+		rank_plan_release(&plan->rank_plan);
+		log_info("the saved plan does not fit these hosts and settings, so sums may round "
+			 "differently");
+		return false;
+	}
+	if (!plan->known.hosts)
+		links_copy(&plan->known, &plan->rank_plan.links);
+	return true;
+}
+
+static int fixed_prepare(struct train *train, struct error *err)
+{
+	struct train_plan *plan = &train->plan;
+
+	plan->is_optional = is_optional(&train->load->job);
+	if (plan->is_optional && train->load->recorded && !train->begun && !replans(train))
+		plan->restored = restore_optional(train);
+	return plan->restored ? 0 : prepare_new(train, err);
+}
+
 static int fixed_restore(struct train *train, struct error *err)
 {
 	SCOPED_JSON struct json *json = NULL;
 
 	if (train->elastic) /* it plans for the hosts that are there */
 		return 0;
-	if (replans(train) || was_pending(train))
+	json = run_file_json(train->rundir.path, RUNDIR_PLAN);
+	if (is_optional(&train->load->job) || json_get(json, "optional"))
 		return fixed_prepare(train, err);
-	json = read_saved_layout(train);
-	if (json || job_mesh_is_wanted(train->load))
+	if (replans(train) || was_pending(train))
+		return prepare_new(train, err);
+	if (json_get(json, "layout") || job_mesh_is_wanted(train->load))
 		return restore_layout(train, json, err);
 	train->plan.restored = true;
 	if (fixed_source(train) == NETWORK_NONE)
 		return 0;
-	json = read_saved(train, RUNDIR_PLAN, err);
-	if (!json)
+	if (!json && !(json = read_saved(train, RUNDIR_PLAN, err)))
 		return -1;
 	if (json_has_text(json, "kind", TRAIN_PLAN_AUTO)) { /* the strategy is now a named one */
 		train->plan.restored = false;
-		return fixed_prepare(train, err);
+		return prepare_new(train, err);
 	}
 	if (!json_has_text(json, "kind", PLANNING_NONE))
 		return take_plan(train, json, err);
@@ -307,6 +356,7 @@ static int fixed_adopt(struct train *train, struct error *err)
 {
 	SCOPED_JSON struct json *json = run_file_json(train->rundir.path, RUNDIR_PLAN);
 
+	train->plan.is_optional = is_optional(&train->load->job);
 	if (!train->plan.pending) {
 		train->plan.result.count = (size_t)json_get_real(json, "parameters", 0);
 		return 0;

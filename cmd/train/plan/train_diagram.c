@@ -50,7 +50,7 @@ char *train_diagram(const struct train *train, const struct choice *choice)
 	if (!train->plan.rank_plan.links.incomplete &&
 	    network_take_rates(&hosts.links, &train->plan.rank_plan.links, IGNORE_ERROR) < 0)
 		network_find_rates(&hosts.links, &env, NETWORK_FRESH_RATES, &age_s, IGNORE_ERROR);
-	if (age_s >= 0 && !train->plan.known.hosts) /* otherwise, the upload has logged it */
+	if (age_s >= 0 && !train->plan.wiring.hosts) /* otherwise, the upload has logged it */
 		network_log_reuse(age_s);
 	pattern = find_pattern(train, choice, &hosts);
 	return diagram_text(&(struct diagram){ .links = &hosts.links,

@@ -6,6 +6,7 @@
 #include "cmd/cli/cmd.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/inputs/train_files.h"
+#include "cmd/train/inputs/train_inputs.h"
 #include "cmd/train/plan/fixed.h"
 #include "cmd/train/plan/train_layout.h"
 #include "cmd/train/state/train.h"
@@ -125,7 +126,7 @@ void train_plan_record_network(const struct train *train)
 	struct error err;
 
 	if (!env.job->params.emulate || train->plan.rank_plan.world ||
-	    fixed_source(train) != NETWORK_NONE ||
+	    train->plan.source != NETWORK_NONE || fixed_source(train) != NETWORK_NONE ||
 	    network_emulated(&links, &host_of, &env, &err) < 0)
 		return;
 	if (train_plan_write_links(train, &links, &err) < 0)
@@ -140,11 +141,13 @@ static int write_files(const struct train *train, struct error *err)
 	if (plan->source != NETWORK_NONE &&
 	    train_plan_write_links(train, &plan->rank_plan.links, err) < 0)
 		return -1;
+	if (plan->result.record && plan->is_optional)
+		json_add_bool(plan->result.record, "optional", true);
 	if (plan->result.record)
 		return run_file_write_json(train->rundir.path, RUNDIR_PLAN, plan->result.record,
 					   err);
 	saved = run_file_json(train->rundir.path, RUNDIR_PLAN);
-	if (json_get(saved, "layout")) /* it no longer applies */
+	if (plan->is_optional || json_get(saved, "optional") || json_get(saved, "layout"))
 		run_file_remove(train->rundir.path, RUNDIR_PLAN);
 	return 0;
 }
@@ -157,6 +160,8 @@ struct acquire_env train_plan_env(struct train *train)
 				     .flags = train->flags,
 				     .server = train->server,
 				     .elastic = train->elastic ? &train->pool->hooks : NULL,
+				     .start_step = train->restore.step,
+				     .small_data = train_inputs_are_small(train),
 				     .begun = train->begun };
 }
 
@@ -201,7 +206,8 @@ static void clear_plan(struct train_plan *plan)
 	planning_release(&plan->result);
 	*plan = (struct train_plan){ .planner = plan->planner,
 				     .state = plan->state,
-				     .known = plan->known };
+				     .known = plan->known,
+				     .wiring = plan->wiring };
 }
 
 int train_plan_renew(struct train *train, struct error *err)
@@ -247,5 +253,6 @@ void train_plan_release(struct train *train)
 		plan->planner->release(plan->state);
 	free(plan->state);
 	links_release(&plan->known);
+	links_release(&plan->wiring);
 	json_free(train->layout);
 }

@@ -55,13 +55,15 @@ extern const struct planner auto_planner;
 struct train_plan {
 	const struct planner *planner; /* set by train_plan_open */
 	void *state;
-	struct links known; /* links of all measured hosts, for later attempts and uploads */
+	struct links known;  /* links of all measured hosts, for later attempts */
+	struct links wiring; /* for uploads, if the plan has no links; may be rough */
 
 	/* For the current hosts. */
 	enum network_source source;
 	struct rank_plan rank_plan; /* its world is 0 unless there is a plan */
 	struct planning result;	    /* has no record if the plan is restored */
 	const char *outlook;	    /* tells a dry run how the plan will be chosen; may be NULL */
+	bool is_optional;	    /* the recipe asks for no plan, but is faster with a plan */
 	bool pending;		    /* it will be chosen once a command has built its model */
 	bool restored;		    /* read from the run directory */
 };
