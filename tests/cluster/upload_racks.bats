@@ -60,7 +60,7 @@ crosses_once() { # PROBES [FLAGS]
 @test "run, plan and resume reuse a probe, in any order of the hosts and with either client" {
 	local reuses='reusing the rates measured .*s ago; to measure again: dstrain probe$'
 
-	user probe -H h4,h3,h2,h1 --seconds 5s -q
+	user probe -H h4,h3,h2,h1 --seconds 300s -q
 	make_data 6
 	crosses_once 0 recipe.yaml --set sync=ds_sync
 	assert_line --regexp "$reuses"
@@ -79,13 +79,17 @@ crosses_once() { # PROBES [FLAGS]
 	make_data 6
 	printf 'ssh: {client: openssh}\nhosts: [h1, h2, h3, h4]\n' >openssh.yaml
 	crosses_once 0 recipe.yaml -H openssh.yaml
+	jq -e .optional run/plan.json
 	run -0 user run recipe.yaml --auto
 	assert_line --regexp "$reuses"
+	rm -rf cache/dstrain/links
+	run -0 user resume run --ranks 2..4 --set train.steps=2
+	assert_output --partial '(saved plan)'
 }
 
 @test "a planned run probes before it uploads, and another lab with its addresses has no probe" {
 	make_data 6
-	after='measured the links' crosses_once 1 recipe.yaml --set sync=ds_sync --set plan.probe_seconds=5s
+	after='measured the links' crosses_once 1 recipe.yaml --set sync=ds_sync --set plan.probe_seconds=300s
 	cp "$BATS_FILE_TMPDIR/routes.yaml" twin.yaml
 	lab --name twin up twin.yaml
 	cp "$LAB_DIR/twin/known_hosts" twin_keys
@@ -104,7 +108,7 @@ crosses_once() { # PROBES [FLAGS]
 @test "a run without a plan probes for a large upload, unless the hosts have the data" {
 	make_data 17
 	after='measured the links' crosses_once 1 recipe.yaml
-	rm -r cache/dstrain/links
+	rm -rf cache/dstrain/links
 	run -0 user run recipe.yaml
 	refute_output --partial 'measured the links'
 }
@@ -113,7 +117,7 @@ crosses_once() { # PROBES [FLAGS]
 @test "--auto and a launched program probe for a large upload" {
 	make_data 17
 	after='measured the links' crosses_once 1 recipe.yaml --auto --set plan.drop_hosts=no
-	rm -r cache/dstrain/links
+	rm -rf cache/dstrain/links
 	mkdir program
 	cd program
 	make_data 17

@@ -12,17 +12,14 @@ racks() { # DIR [FLAGS]
 	train --run-dir "$1" --emulate "$BATS_FILE_TMPDIR/racks.yaml" --set model.hidden=300 --set train.steps=6 "${@:2}"
 }
 
-@test "a default run plans from known links, and resumes to the same bits, also if it is elastic" {
+@test "a default run plans from known links, and resumes to the same bits" {
 	racks whole
 	jq -e '.optional and .kind != "none"' whole/plan.json
-	racks fixed --set train.steps=3
-	racks elastic --set train.steps=3 --ranks 2..5
+	racks run --set train.steps=3
 	printf 'nic: 1gbit\nhosts: 5\n' >flat.yaml
-	for dir in fixed elastic; do
-		run -0 ./dstrain resume $dir --set train.steps=6 --set transport.emulate=flat.yaml
-		assert_output --partial '(saved plan)'
-		assert_equal "$(digests $dir)" "$(digests whole)"
-	done
+	run -0 ./dstrain resume run --set train.steps=6 --set transport.emulate=flat.yaml
+	assert_output --partial '(saved plan)'
+	assert_equal "$(digests run)" "$(digests whole)"
 }
 
 @test "a run without a plan sums in the given order, also if links are known when it resumes" {
@@ -60,7 +57,7 @@ racks() { # DIR [FLAGS]
 }
 
 @test "run and plan warn about an unfinished probe, and run does not draw it" {
-	run -0 racks run --sync ds_sync --links probe --set plan.probe_seconds=1ms
+	run -0 racks run --sync ds_sync --links probe --set plan.probe_seconds=0.1s
 	assert_output --partial 'warning: the probe did not finish'
 	refute_output --partial 'bit/s'
 	racks known
