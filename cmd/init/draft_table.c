@@ -185,46 +185,6 @@ static void omit_split_column(const struct draft *draft, struct profile *profile
 	}
 }
 
-/* Compares all records, because `distinct` covers only a subsample and ignores missing values. */
-static bool is_constant(const struct profile *profile, size_t at)
-{
-	for (size_t i = 1; i < profile->count; i++)
-		if (strcmp(profile->records[i].fields[at], profile->records[0].fields[at]) != 0)
-			return false;
-	return true;
-}
-
-static bool has_only_numbers(const struct profile *profile)
-{
-	for (size_t i = 0; i < profile->width; i++)
-		if (i != profile->label && (profile->columns[i].kind == CELL_CATEGORY ||
-					    profile->columns[i].kind == CELL_TEXT))
-			return false;
-	return true;
-}
-
-/* Omits constant features, unless they may vary in rows that were not read or no others remain.
- * Rows of numbers stay whole, because they may be images or signals. */
-static void omit_constants(const struct draft *draft, struct profile *profile)
-{
-	bool others = false;
-
-	if (profile->sampled || settings_find(&draft->given, "data.train") ||
-	    draft_given(draft, "data.where") || has_only_numbers(profile))
-		return;
-	for (size_t i = 0; i < profile->width && !others; i++)
-		others = i != profile->label && profile->columns[i].kind != CELL_OMITTED &&
-			 !is_constant(profile, i);
-	for (size_t i = 0; others && i < profile->width; i++) {
-		struct column_profile *column = &profile->columns[i];
-
-		if (i != profile->label && !column->reason && is_constant(profile, i)) {
-			column->kind = CELL_OMITTED;
-			column->reason = "constant";
-		}
-	}
-}
-
 static void list_candidates(struct draft *draft, const struct profile *profile)
 {
 	size_t others[3], count = profile_other_labels(profile, others, ARRAY_SIZE(others));
@@ -261,7 +221,6 @@ static int choose_columns(struct draft *draft, struct profile *profile, struct e
 	if (!wanted && !draft->label)
 		list_candidates(draft, profile);
 	draft_find_texts(profile);
-	omit_constants(draft, profile);
 	draft_list_omitted(draft, profile, find_group(profile));
 	for (size_t i = 0; i < profile->width; i++)
 		if (i != profile->label && profile->columns[i].kind != CELL_OMITTED)

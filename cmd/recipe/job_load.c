@@ -466,6 +466,7 @@ static void keep_earlier_defaults(struct settings *recorded, const char *path)
 		{ text, "data.plain", "yes" },
 		{ text, "data.exact_tokens", "no" },
 		{ recipe_is(recorded, "data.format", "images"), "data.xmp", "no" },
+		{ settings_has(recorded, "data.shift"), "data.zero_constant", "no" },
 		{ settings_has(recorded, "compress.feedback"), "compress.target", "gradients" },
 		{ settings_has(recorded, "data.format"), "data.shuffle", "full" },
 		{ recipe_is(recorded, "sync.strategy", "ds_sync"), "sync.islands", "none" },

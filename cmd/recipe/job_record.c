@@ -125,11 +125,15 @@ bool job_record_unrequested(const struct job_load *load, const struct inputs *be
 const char *job_record_encoding_option(const struct job_load *load)
 {
 	static const char *const keys[] = {
-		"data.format",	      "data.label", "data.categorical", "data.text",
-		"data.omit",	      "data.task",  "data.classes",	"data.standardise",
-		"data.scale",	      "data.shift", "data.features",	"data.vocabulary",
-		"data.unit",	      "data.id",    "data.ngrams",	"data.normalise",
-		"data.min_frequency",
+		"data.format",	      "data.label",
+		"data.categorical",   "data.text",
+		"data.omit",	      "data.task",
+		"data.classes",	      "data.standardise",
+		"data.scale",	      "data.shift",
+		"data.features",      "data.vocabulary",
+		"data.unit",	      "data.id",
+		"data.ngrams",	      "data.normalise",
+		"data.min_frequency", "data.zero_constant",
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)

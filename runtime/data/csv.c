@@ -106,7 +106,7 @@ static const struct opt table_options[] = {
 	  .max = SCHEMA_LONGEST_NGRAM },
 	{ "normalise", OPT_BOOL, ROW(normalise), "no",
 	  "take the logarithm of a row's word counts, and scale them to unit length" },
-	{ "version", OPT_COUNT, ROW(frame.version), "6",
+	{ "version", OPT_COUNT, ROW(frame.version), "7",
 	  "version of the parsing rules for headers, labels and numbers; existing runs keep their "
 	  "version",
 	  .min = 1, .max = TABLE_VERSION, .was = "1" },
@@ -250,6 +250,7 @@ static int learn_words(struct tables *tables, struct error *err)
 					  : "");
 	if (tables->params->frame.version >= 6)
 		schema_table_ignore_case(&tables->schema);
+	schema_table_mark_constants(&tables->schema, train->count);
 	csv_note_categories(train, &tables->schema, &tables->notes[DATA_TRAIN]);
 	return 0;
 }
@@ -272,6 +273,7 @@ static int learn_tables(struct tables *tables, struct error *err)
 	bool scaled = tables->targets.regress && params->standardise && params->frame.version > 1;
 
 	schema->standardises = params->standardise;
+	schema->ignores_constants = params->frame.version >= 7;
 	schema->ngrams = params->ngrams;
 	schema->normalises = params->normalise;
 	schema_table_set_na(schema, &params->frame.na_values);

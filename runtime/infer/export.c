@@ -30,6 +30,11 @@ static const char *scale_columns(struct graph *graph, const char *in, const stru
 		shift[i] = (float)json_get_real(input, "shift", 0);
 		scale[i] = (float)json_get_real(input, "scale", 1);
 		scales = scales || json_get(input, "scale");
+		if (json_get_bool(input, "constant", false)) { /* 0 and 1 both round to 1 */
+			scale[i] = 0x1p60f;
+			shift[i] = -scale[i];
+			scales = true;
+		}
 	}
 	if (!scales)
 		return in;

@@ -14,6 +14,7 @@ enum { RESIDENT = 32 << 20 }; /* bytes */
 
 struct moments {
 	double mean, variance;
+	bool varies; /* exact, whereas the variance of equal floats has a rounding error */
 };
 
 /* Keeps a pass over mapped samples from holding all their pages. */
@@ -42,6 +43,7 @@ static void measure_bytes(const struct dataset *dataset, size_t channels, size_t
 		moments[c].mean = (double)sums[2 * c] / count;
 		moments[c].variance =
 			(double)sums[2 * c + 1] / count - moments[c].mean * moments[c].mean;
+		moments[c].varies = moments[c].variance > 0;
 	}
 }
 
@@ -52,11 +54,13 @@ static void measure_floats(const struct dataset *dataset, size_t channels, size_
 	double count = (double)(dataset->count * plane);
 
 	for (size_t i = 0; i < dataset->count; i++) {
-		const float *x = dataset_floats(dataset, i);
+		const float *x = dataset_floats(dataset, i), *first = dataset_floats(dataset, 0);
 
 		for (size_t c = 0; c < channels; c++)
-			for (size_t k = 0; k < plane; k++)
+			for (size_t k = 0; k < plane; k++) {
+				moments[c].varies |= *x != first[c * plane];
 				moments[c].mean += *x++ / count;
+			}
 		limit_resident(dataset, i);
 	}
 	for (size_t i = 0; i < dataset->count; i++) {
@@ -69,17 +73,21 @@ static void measure_floats(const struct dataset *dataset, size_t channels, size_
 	}
 }
 
-/* A constant channel is not scaled. */
-static void standardise_channel(struct dataset *out, size_t c, struct moments of, bool floats)
+/* A channel that hardly varies is only centred. */
+static void standardise_channel(struct dataset *out, size_t c, struct moments of, bool floats,
+				bool zero_constant)
 {
 	double least = floats ? 1e-12 * of.mean * of.mean : 1e-9;
 	double deviation = of.variance > least ? sqrt(of.variance) : 1;
 
+	if (zero_constant && !of.varies)
+		deviation = INFINITY;
 	out->scale[c] = (float)(1 / deviation);
 	out->shift[c] = (float)(-of.mean / deviation);
 }
 
-static void standardise(const struct dataset *train, struct dataset *out, size_t channels)
+static void standardise(const struct dataset *train, struct dataset *out, size_t channels,
+			bool zero_constant)
 {
 	size_t plane = shape_count(&out->shape) / channels;
 	SCOPED_FREE struct moments *moments = xcalloc(channels, sizeof(*moments));
@@ -89,7 +97,7 @@ static void standardise(const struct dataset *train, struct dataset *out, size_t
 	else
 		measure_bytes(train, channels, plane, moments);
 	for (size_t c = 0; c < channels; c++)
-		standardise_channel(out, c, moments[c], train->floats);
+		standardise_channel(out, c, moments[c], train->floats, zero_constant);
 }
 
 void channels_set(const struct channel_params *params, const struct dataset *train,
@@ -100,7 +108,7 @@ void channels_set(const struct channel_params *params, const struct dataset *tra
 	out->scale = xcalloc(channels, sizeof(*out->scale));
 	out->shift = xcalloc(channels, sizeof(*out->shift));
 	if (params->standardise) {
-		standardise(train, out, channels);
+		standardise(train, out, channels, params->zero_constant);
 		return;
 	}
 	for (size_t c = 0; c < channels; c++) {
@@ -139,14 +147,17 @@ struct json *channels_summarise(const struct dataset *train, size_t least)
 void channels_agree(const struct channel_params *params, const struct json *summaries,
 		    struct dataset *out)
 {
-	channels_set(&(struct channel_params){ params->scale, params->shift, false }, out, out);
+	channels_set(&(struct channel_params){ .scale = params->scale, .shift = params->shift },
+		     out, out);
 	for (size_t c = 0; params->standardise && c < out->shape.dim[0]; c++) {
 		struct statistics sum = { 0 };
+		struct moments all;
 
 		for (size_t i = 0; i < json_size(summaries); i++)
 			statistics_add(&sum,
 				       json_at(json_get(json_at(summaries, i), "channels"), c));
-		standardise_channel(out, c, (struct moments){ sum.mean, sum.squares / sum.count },
-				    out->floats);
+		all = (struct moments){ sum.mean, sum.squares / sum.count,
+					.varies = sum.squares > 0 || sum.count == 0 };
+		standardise_channel(out, c, all, out->floats, params->zero_constant);
 	}
 }

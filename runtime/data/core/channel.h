@@ -12,7 +12,7 @@ struct json;
 
 struct channel_params {
 	double scale, shift;
-	bool standardise;
+	bool standardise, zero_constant;
 };
 
 /* Option rows for a format whose params struct has a struct channel_params as `field`. */
@@ -23,7 +23,9 @@ struct channel_params {
 	{ "shift", OPT_REAL, offsetof(struct params, field.shift), "0", \
 	  "offset, added after scaling" }, \
 	{ "standardise", OPT_BOOL, offsetof(struct params, field.standardise), "no", \
-	  "normalise each channel to mean 0 and variance 1 on the training set, instead of using scale and shift" }
+	  "normalise each channel to mean 0 and variance 1 on the training set, instead of using scale and shift" }, \
+	{ "zero_constant", OPT_BOOL, offsetof(struct params, field.zero_constant), "yes", \
+	  "with standardise, encode a channel that is constant in training as 0", .was = "no" }
 /* clang-format on */
 
 /* Sets out->scale and out->shift. `train` may be `out`. */

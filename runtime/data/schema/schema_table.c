@@ -1,6 +1,7 @@
 /* The schema of a table, and its stored form. */
 #include "runtime/data/schema/schema_table.h"
 
+#include <float.h>
 #include <math.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -15,6 +16,10 @@
 #include "runtime/data/text/spelling.h"
 
 enum { NUMBER = 32, MOST_WIDTH = 1 << 20 };
+
+/* Stands for infinity, which JSON lacks. Dividing a float by it gives a float of 0, so programs
+ * that apply a stored schema need no special case. */
+#define CONSTANT_SCALE 1e300
 
 struct folded_categories {
 	struct vocabulary texts; /* case-folded */
@@ -51,6 +56,7 @@ void schema_table_init(struct schema_table *schema, const char *path, const stru
 	}
 	columns_assign_slots(schema->columns, width, &schema->numbers, &schema->words);
 	schema->categories = xcalloc(schema->words, sizeof(*schema->categories));
+	schema->constant = xcalloc(schema->words, sizeof(*schema->constant));
 	schema->scaling = xcalloc(schema->numbers, sizeof(*schema->scaling));
 	for (size_t k = 0; k < schema->numbers; k++)
 		schema->scaling[k] = unscaled;
@@ -74,6 +80,24 @@ void schema_table_learn_number(struct schema_table *schema, size_t slot, double 
 		scaling->shift = mean;
 		scaling->scale = deviation;
 	}
+}
+
+bool schema_table_zero_constant(struct schema_table *schema, size_t slot, double spread)
+{
+	struct scaling *scaling = &schema->scaling[slot];
+
+	if (!schema->ignores_constants || !schema->standardises ||
+	    spread > 2 * DBL_EPSILON * fabs(scaling->shift))
+		return false;
+	scaling->scale = CONSTANT_SCALE;
+	return true;
+}
+
+void schema_table_mark_constants(struct schema_table *schema, size_t rows)
+{
+	for (size_t j = 0; schema->ignores_constants && j < schema->words; j++)
+		if (schema->categories[j].count == 1)
+			schema->constant[j] = schema->categories[j].words[0].times == rows;
 }
 
 void schema_table_learn_words(struct schema_table *schema, const struct vocabulary *counted,
@@ -120,6 +144,8 @@ uint32_t schema_table_category(const struct schema_table *schema, size_t slot, c
 	uint32_t id = vocabulary_find(&schema->categories[slot], text, strlen(text));
 	SCOPED_FREE char *key = NULL;
 
+	if (schema->constant[slot])
+		return 0;
 	if (id != VOCABULARY_NONE || !schema->folded)
 		return id;
 	key = spelling_casefold(text);
@@ -144,6 +170,7 @@ void schema_table_release(struct schema_table *schema)
 	free(schema->features);
 	free(schema->scaling);
 	free(schema->categories);
+	free(schema->constant);
 	*schema = (struct schema_table){ 0 };
 }
 
@@ -199,6 +226,8 @@ static void write_words(struct json *inputs, const struct schema_table *schema,
 		if (column)
 			write_column(input, "column", schema, column);
 		json_add_text(input, "word", words->words[i].text);
+		if (column && schema->constant[column->slot])
+			json_add_bool(input, "constant", true);
 	}
 }
 
@@ -324,6 +353,8 @@ static struct column *use_column(struct schema_table *schema, struct column_name
 		schema->categories =
 			xgrow(schema->categories, column->slot, sizeof(*schema->categories));
 		schema->categories[column->slot] = (struct vocabulary){ 0 };
+		schema->constant = xgrow(schema->constant, column->slot, sizeof(*schema->constant));
+		schema->constant[column->slot] = false;
 	}
 	return column;
 }
@@ -371,6 +402,8 @@ static void read_inputs(struct schema_table *schema, struct column_names *names,
 		}
 		if (column && !(categorical && is_same_column(categorical, column))) {
 			read_column(schema, names, column, CELL_CATEGORY);
+			schema->constant[schema->words - 1] =
+				json_get_bool(input, "constant", false);
 			categorical = column;
 		}
 		vocabulary_add(column ? &schema->categories[schema->words - 1] : &schema->texts,

@@ -48,8 +48,10 @@ struct schema_table {
 	struct opt_texts na_values;
 
 	bool standardises;
-	struct scaling *scaling;	  /* [numbers] */
+	bool ignores_constants;	 /* while learning: columns that do not vary get a fixed input */
+	struct scaling *scaling; /* [numbers] */
 	struct vocabulary *categories;	  /* [words]; empty for text columns */
+	bool *constant;			  /* [words] every value stands for the only category */
 	struct folded_categories *folded; /* [words]; NULL: letter case must match */
 	struct vocabulary texts;	  /* shared by all text columns */
 	size_t ngrams;	 /* characters in the longest n-gram of `texts`; 0: they are words */
@@ -70,6 +72,11 @@ void schema_table_set_na(struct schema_table *schema,
  * missing values. */
 void schema_table_learn_number(struct schema_table *schema, size_t slot, double mean,
 			       double deviation, bool imputes);
+/* Call it after schema_table_learn_number. Encodes the column as 0 and returns true if `spread`,
+ * the distance between its training values, is only a rounding error. */
+bool schema_table_zero_constant(struct schema_table *schema, size_t slot, double spread);
+/* Marks the columns that have one category in all `rows` training rows. */
+void schema_table_mark_constants(struct schema_table *schema, size_t rows);
 /* Sets the vocabularies from counted[words + 1]: the categories of each column, then the words of
  * all texts, with their counts in the training split. Keeps the `most_words` most frequent words
  * of those that occur at least `min_frequency` times. */

@@ -10,6 +10,7 @@
 #include "lib/system/cache_file.h"
 #include "runtime/data/core/statistics.h"
 #include "runtime/data/schema/label.h"
+#include "runtime/data/table/missing.h"
 
 int frame_rows_new(struct frame *frame, const struct frame_source *source, struct error *err)
 {
@@ -125,6 +126,8 @@ struct column_sums {
 	const struct frame *frame;
 	double *mean, *squares; /* [numbers] */
 	size_t *missing;	/* [numbers] */
+	/* [numbers] `squares` cannot show a constant: the error of the mean grows with the rows. */
+	struct missing_range *ranges;
 };
 
 static int add_values(void *arg, const struct row_block *block, size_t thread, struct error *err)
@@ -142,6 +145,7 @@ static int add_values(void *arg, const struct row_block *block, size_t thread, s
 				sums->missing[k]++;
 			else
 				sum += x[i];
+			missing_range_add(&sums->ranges[k], x[i]);
 		}
 		sums->mean[k] = sum;
 	}
@@ -196,9 +200,12 @@ int frame_learn_scaling(const struct frame *train, struct schema_table *schema, 
 	SCOPED_FREE double *mean = xcalloc(train->numbers, sizeof(*mean));
 	SCOPED_FREE double *squares = xcalloc(train->numbers, sizeof(*squares));
 	SCOPED_FREE size_t *missing = xcalloc(train->numbers, sizeof(*missing));
-	struct column_sums sums = { train, mean, squares, missing };
+	SCOPED_FREE struct missing_range *ranges = xcalloc(train->numbers, sizeof(*ranges));
+	struct column_sums sums = { train, mean, squares, missing, ranges };
 	struct row_scan scan = { .fields = train->numbers, .visit = add_squares, .arg = &sums };
 
+	for (size_t k = 0; k < train->numbers; k++)
+		ranges[k] = missing_range_empty;
 	if (find_means(&sums, err) < 0 ||
 	    (schema->standardises && scan_members(train, scan, err) < 0))
 		return -1;
@@ -208,6 +215,7 @@ int frame_learn_scaling(const struct frame *train, struct schema_table *schema, 
 		schema_table_learn_number(schema, k, moments.mean,
 					  statistics_deviation(&moments, (double)train->count),
 					  imputes);
+		schema_table_zero_constant(schema, k, ranges[k].highest - ranges[k].lowest);
 	}
 	return 0;
 }

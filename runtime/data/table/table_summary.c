@@ -11,6 +11,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/suggest.h"
 #include "lib/system/cache_file.h"
+#include "lib/system/log.h"
 #include "lib/system/spool.h"
 #include "runtime/data/core/host_warnings.h"
 #include "runtime/data/core/statistics.h"
@@ -119,6 +120,7 @@ struct agreement {
 	const struct table_rules *rules;
 	struct schema_table schema;
 	struct vocabulary labels;
+	size_t constants; /* numeric columns that are ignored */
 };
 
 static const struct json *columns_of_host(const struct json *summaries, size_t host)
@@ -307,6 +309,11 @@ static int agree_column(struct agreement *agreed, size_t index, struct error *er
 		schema_table_learn_number(schema, column->slot, values.mean,
 					  statistics_deviation(&values, rows),
 					  agreed->rules->frame->missing == MISSING_MEAN);
+		if (schema_table_zero_constant(schema, column->slot, sqrt(values.squares / rows)) &&
+		    agreed->constants++ == 0)
+			log_info("ignoring constant columns, such as %s; exceptions in fewer than "
+				 "data.min_count rows of a host do not count",
+				 column_show(column->name, index).text);
 	} else if (rows > 0) {
 		schema->target_shift = values.mean;
 		schema->target_scale = statistics_deviation(&values, rows);
@@ -352,6 +359,7 @@ static void begin_schema(struct agreement *agreed)
 	schema->dialect.decimal = (enum decimal)json_get_count(first, "decimal", 0);
 	schema->dialect.delimiter = (char)json_get_count(first, "delimiter", 0);
 	schema->standardises = agreed->rules->standardise;
+	schema->ignores_constants = agreed->rules->frame->version >= 7;
 	schema_table_set_na(schema, &agreed->rules->frame->na_values);
 }
 
@@ -359,6 +367,7 @@ int table_agree(struct json **out, const struct json *summaries, const struct ta
 		struct error *err)
 {
 	struct agreement agreed = { .summaries = summaries, .rules = rules };
+	size_t rows = 0;
 	int status = 0;
 
 	for (size_t host = 1; host < json_size(summaries); host++)
@@ -370,6 +379,9 @@ int table_agree(struct json **out, const struct json *summaries, const struct ta
 		status = error_set(err, "a host's summary has no label column (protocol error)");
 	for (size_t i = 0; i < agreed.schema.width && status == 0; i++)
 		status = agree_column(&agreed, i, err);
+	for (size_t host = 0; host < json_size(summaries); host++)
+		rows += json_get_count(json_at(summaries, host), "samples", 0);
+	schema_table_mark_constants(&agreed.schema, rows);
 	if (status == 0 && (status = agree_classes(&agreed, err)) == 0)
 		*out = schema_table_json(&agreed.schema);
 	vocabulary_release(&agreed.labels);

@@ -476,20 +476,12 @@ recipe() { sed 's/ *#.*//' "$1"; }
 	assert_line --partial "the label is determined by column 'cents'; if"
 }
 
-@test "a constant column is left out, unless it is requested, the only feature or among numbers" {
-	table x,form,year,gap,label 'a ",v1,2024," (i == 7 ? "" : "on") "," i % 2' >forms.csv
-	run -0 ./dstrain init forms.csv
-	assert_line --regexp '^  form +left out +0  v1 \(constant\)$'
-	grep -q '^  omit: \[form, year\] .*ignored: constant$' forms.yaml
+@test "the model of a drafted recipe ignores constant columns" {
+	table x,form,year,label 'a ",the first form,2024," i % 2' >forms.csv
+	./dstrain init forms.csv
 	./dstrain run forms.yaml --quiet --set train.epochs=1
-	./dstrain predict forms <<<$'x,gap\n1,on'
-	run -0 ./dstrain init forms.csv -o - --set data.categorical=form
-	assert_line --partial "omit: [year]"
-	for columns in 2,3,5 1,3,5; do
-		cut -d , -f $columns forms.csv >part.csv
-		run -0 ./dstrain init part.csv -o -
-		refute_output --partial omit:
-	done
+	./dstrain predict forms --probabilities <<<$'x,form,year\n1,the first form,2024' >old
+	./dstrain predict forms --probabilities <<<$'x,form,year\n1,another,2025' | cmp - old
 }
 
 @test "a second spelling of a class is reported with its line and its replacement" {

@@ -86,3 +86,16 @@ model() { # NAME DATA MODEL SAMPLES [FLAGS]
 	cmp m.safetensors model.safetensors
 	refute cmp -s m.onnx m.safetensors
 }
+
+@test "columns that were constant in training do not affect an exported model" {
+	reader
+	{ echo day,x,form,y && seq 24 | sed 's/.*/20260131,&,v1,&/'; } >days.train.csv
+	printf 'day,x,form\n20260131,5,v1\n' >new.csv
+	model days 'format: csv, train: days.train.csv, task: regress, categorical: form' mlp new.csv
+	"$python" - <<-'END'
+		import numpy as np, onnxruntime
+		x = np.array([[20260131, 5, 1], [-1e18, 5, 0]], np.float32)
+		[y] = onnxruntime.InferenceSession("days.onnx").run(["prediction"], {"input": x})
+		assert np.allclose(y, np.loadtxt("days.csv", skiprows=1), rtol=1e-4), y
+	END
+}

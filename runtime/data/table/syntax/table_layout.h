@@ -17,7 +17,7 @@ struct table_slice;
 struct table_syntax;
 
 enum {
-	TABLE_VERSION = 6, /* latest data.version */
+	TABLE_VERSION = 7, /* latest data.version */
 	TABLE_AHEAD = 100, /* records from which the layout is detected */
 	TABLE_COLUMNS = RECORD_FIELDS,
 };

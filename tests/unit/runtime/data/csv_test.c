@@ -526,7 +526,7 @@ static void standardised_features_have_mean_0_and_variance_1(void **state)
 	train = format_read("csv", "train=train.csv test=test.csv", DATA_TRAIN);
 	test = format_read("csv", "train=train.csv test=test.csv", DATA_TEST);
 	assert_floats(train.floats, (float[]){ -1, 0, 1, 0 }, 4);
-	assert_floats(test.floats, (float[]){ 2, 1 }, 2);
+	assert_floats(test.floats, (float[]){ 2, 0 }, 2); /* 7 was constant */
 	dataset_release(&train);
 	dataset_release(&test);
 }
