@@ -376,8 +376,11 @@ static uint64_t remote_kills(const struct channel *channel)
 	static const char plain[] =
 		"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._@:-";
 	const char *path = channel->hello.kills_file;
-	SCOPED_FREE char *script = xasprintf("grep \"^%s\" %s", LIMIT_KILLS_KEY, path);
-	struct ssh_command command = { .command = script, .timeout_s = kill_time(channel) };
+	SCOPED_FREE char *script =
+		xasprintf("echo; echo dstrain-kills; grep \"^%s\" %s", LIMIT_KILLS_KEY, path);
+	struct ssh_command command = { .command = script,
+				       .marker = "dstrain-kills",
+				       .timeout_s = kill_time(channel) };
 	unsigned long long kills = UINT64_MAX;
 	SCOPED_BUF struct buf output = { 0 };
 

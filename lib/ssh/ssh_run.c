@@ -161,12 +161,15 @@ int ssh_run(struct ssh *ssh, const struct ssh_command *command, struct buf *outp
 				     .what = "the remote command",
 				     .ready = command->ready };
 	struct child *child = &exchange.child;
-	SCOPED_FREE char *reader = script_reader(command->input ? command->input->length : 0);
+	SCOPED_FREE char *reader = NULL;
 	bool stays;
 	int status;
 
+	if (command->marker && !command->command) /* a banner may not end its last line */
+		buf_addf(&child->input, "echo\n");
 	if (command->input)
 		buf_add(&child->input, command->input->data, command->input->length);
+	reader = script_reader(child->input.length);
 	status = exchange_run(&exchange, ssh, command->command ? command->command : reader, err);
 	stays = is_ready(&exchange);
 	if (status == 0 && command->marker && cut_banner(&child->output, command->marker, err) < 0)
