@@ -1,4 +1,5 @@
 /* Rewrites other spellings of a recipe's keys and values into the form that runs store. */
+#define _GNU_SOURCE /* strcasestr */
 #include "cmd/recipe/spelling.h"
 
 #include <stdlib.h>
@@ -10,9 +11,11 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
+#include "lib/config/recipe.h"
 #include "lib/config/setting.h"
 #include "lib/links/link_unit.h"
 #include "runtime/job/job.h"
+#include "runtime/job/job_kind.h"
 #include "runtime/job/job_read.h"
 #include "runtime/sync/registry.h"
 
@@ -100,6 +103,25 @@ static void convert_bandwidth(struct setting *setting, struct problems *problems
 	setting_replace(setting, units_format("%.15g", number * factor).text);
 }
 
+/* Takes a missing data.format from the name of the training file. JSON Lines and Parquet files may
+ * hold tables, texts or chats, so they need the key. */
+static void infer_format(struct settings *given)
+{
+	static const char *const rules[][3] = {
+		{ "data.train", ".csv", "csv" },       { "data.train", ".tsv", "csv" },
+		{ "data.train", ".libsvm", "libsvm" }, { "data.train.x", "", "npy" },
+		{ "data.train.images", "", "idx" },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(rules) && !settings_has(given, "data.format"); i++) {
+		const char *path = recipe_first(given, rules[i][0]);
+
+		if (path && strcasestr(path_base(path), rules[i][1]))
+			settings_set(given, "data.format", rules[i][2],
+				     settings_find(given, rules[i][0])->place);
+	}
+}
+
 void spelling_rewrite_keys(struct settings *given, struct problems *problems)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(key_aliases); i++) {
@@ -132,6 +154,8 @@ void spelling_rewrite_values(struct settings *given, struct problems *problems)
 {
 	job_expand(given);
 	expand_ring(given);
+	if (job_kind_of(given) == JOB_KIND_BUILTIN)
+		infer_format(given);
 	for (const struct job_section *s = job_sections; s->prefix; s++)
 		if (s->registry)
 			rewrite_name(given, s);

@@ -46,16 +46,31 @@ static size_t suggest_distance(const char *a, const char *b, bool folds)
 static bool is_synonym(const char *word, const char *name)
 {
 	static const char *const synonyms[][2] = {
-		{ "gpu", "cuda" },	{ "train", "run" },	      { "fit", "run" },
-		{ "evaluate", "eval" }, { "infer", "predict" },	      { "generate", "sample" },
-		{ "strategy", "sync" }, { "compressor", "compress" }, { "dataset", "data" },
-		{ "ip", "address" },	{ "hostname", "address" },    { "host", "address" },
-		{ "username", "user" }, { "key", "identity" },	      { "rack", "group" },
+		{ "gpu", "cuda" },
+		{ "train", "run" },
+		{ "fit", "run" },
+		{ "evaluate", "eval" },
+		{ "infer", "predict" },
+		{ "generate", "sample" },
+		{ "strategy", "sync" },
+		{ "compressor", "compress" },
+		{ "dataset", "data" },
+		{ "ip", "address" },
+		{ "hostname", "address" },
+		{ "host", "address" },
+		{ "username", "user" },
+		{ "key", "identity" },
+		{ "rack", "group" },
 		{ "workers", "slots" },
+		{ "identity_file", "identity" },
+		{ "identityfile", "identity" },
+		{ "key_file", "identity" },
+		{ "target", "label" },
+		{ "test_size", "test_share" },
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(synonyms); i++)
-		if (strcmp(word, synonyms[i][0]) == 0 && strcmp(name, synonyms[i][1]) == 0)
+		if (suggest_same(word, synonyms[i][0]) && strcmp(name, synonyms[i][1]) == 0)
 			return true;
 	return false;
 }

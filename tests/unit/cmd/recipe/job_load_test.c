@@ -150,6 +150,10 @@ static void a_recipe_needs_data_and_a_model(void **state)
 		{ "", "missing key 'model.preset'" },
 		{ "model.name=mlp", "unknown key 'model.name'; did you mean 'model.preset'?" },
 		{ "data.type=csv", "unknown key 'data.type'; did you mean 'data.format'?" },
+		{ "data.train=a.jsonl", "missing key 'data.format'" },
+		{ "data.train=a.csv data.target=y data.test_size=0.2", "mean 'data.label'?" },
+		{ "data.train=A.TSV.gz data.target=y data.test_size=0.2", "'data.test_share'?" },
+		{ "data.train.x=a.npz data.chanels=last", "did you mean 'data.channels'?" },
 	};
 
 	(void)state;
