@@ -103,6 +103,7 @@ static int count_ranks(struct probe *probe, struct error *err)
 
 	for (size_t i = 0; i < hosts->count && hosts->count > 1; i++)
 		hosts->entries[i].slots = 1;
+	network_flags_keep_numbers(hosts, NULL, probe->flags->against);
 	probe->names = name_ranks(&probe->train);
 	if (probe->names.count < 2)
 		return error_set(err, "a probe needs at least 2 hosts or slots; add hosts, or use "

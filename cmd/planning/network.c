@@ -276,6 +276,7 @@ int network_from_flags(struct rank_plan *out, size_t **slots, const struct job_f
 	    (flags->hosts && network_flags_hosts(&hosts, flags->hosts, err) < 0) ||
 	    (!flags->links && read_probed(links, &hosts, err) < 0))
 		return -1;
+	network_flags_keep_numbers(&hosts, NULL, flags->links);
 	if ((flags->links && flags->hosts && select_hosts(links, &hosts, err) < 0) ||
 	    (script.table && links_check_rated(links, err) < 0))
 		return error_prefix(err, "%s", flags->links);

@@ -184,7 +184,7 @@ static int add_chain(struct adding *adding, struct job_queue *queue, struct erro
 
 /* Reads the hosts, once, as they may come from a pipe, and the range of ranks. */
 static int read_hosts(struct adding *adding, struct hosts *hosts, const char *fallback,
-		      struct error *err)
+		      const char *links, struct error *err)
 {
 	const char *spec =
 		adding->flags->train.job.hosts ? adding->flags->train.job.hosts : fallback;
@@ -192,6 +192,7 @@ static int read_hosts(struct adding *adding, struct hosts *hosts, const char *fa
 
 	if (network_flags_hosts(hosts, spec, err) < 0)
 		return -1;
+	network_flags_keep_numbers(hosts, NULL, links);
 	slots = hosts_slots(hosts);
 	adding->range.least = adding->range.most = slots;
 	if (adding->flags->train.job.ranks &&
@@ -298,7 +299,8 @@ static int take_recipe(struct adding *adding)
 	line.plain_count -= line.plain_count > 0;
 	if (job_load_operands(&load, &line, &adding->flags->train.job) == 0) {
 		if (variables_resolve(&adding->variables, &load, &err) < 0 ||
-		    read_hosts(adding, &train.hosts, load.job.params.hosts, &err) < 0 ||
+		    read_hosts(adding, &train.hosts, load.job.params.hosts, load.job.plan.links,
+			       &err) < 0 ||
 		    check_hosts(&train, &adding->range, &err) < 0)
 			output_failure(EXIT_USAGE, &err);
 		else if (has_deferred_data(&load) || job_load_has_model(&load, adding->range.most))
@@ -370,7 +372,7 @@ static int take_command(struct adding *adding)
 	json_add_text(adding->facts, "name", name);
 	json_add(adding->facts, "command", words);
 	if (check_program(line->operands[program], &err) < 0 ||
-	    read_hosts(adding, &hosts, "local:1", &err) < 0)
+	    read_hosts(adding, &hosts, "local:1", NULL, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
 	if (hosts_slots(&hosts) > 1)
 		log_info("the shell command will run once, on this machine; to run a PyTorch "

@@ -137,14 +137,30 @@ static void end_replaced(struct job_queue *queue, const struct json *event, stru
 	json_add(events, NULL, end);
 }
 
+/* A host keeps the number under which it was lent. */
+static void keep_numbers(const struct job_queue *queue, struct hosts *hosts)
+{
+	SCOPED(opt_texts_release) struct opt_texts known = { 0 };
+
+	for (size_t i = 0; i < hosts->count; i++) {
+		SCOPED_FREE char *machine = queue_machine_name(&hosts->entries[i]);
+		const struct queue_loan *loan = queue_loan_of(queue, machine);
+
+		if (loan)
+			opt_texts_add(&known, loan->name);
+	}
+	hosts_keep_numbers(hosts, &known);
+}
+
 /* Checks all hosts before it writes any event. A name as `reclaim` prints it keeps the settings of
  * its last loan. Requires the journal's lock. */
-static int lend_hosts(struct job_queue *queue, const struct hosts *hosts, const char *spec,
+static int lend_hosts(struct job_queue *queue, struct hosts *hosts, const char *spec,
 		      struct error *err)
 {
 	SCOPED_JSON struct json *events = json_array_new();
 	SCOPED_FREE char *names = xasprintf(",%s,", spec);
 
+	keep_numbers(queue, hosts);
 	for (size_t i = 0; i < hosts->count; i++) {
 		const struct queue_loan *loan = queue_loan_find(queue, hosts->entries[i].name);
 		SCOPED_FREE char *name = xasprintf(",%s,", hosts->entries[i].name);
@@ -242,6 +258,7 @@ static int choose_named(struct reclaim *reclaim, const char *spec, struct error 
 		add_target(reclaim, spec);
 	else if (network_flags_hosts(&hosts, spec, err) < 0)
 		return -1;
+	keep_numbers(reclaim->queue, &hosts);
 	for (size_t i = 0; i < hosts.count; i++)
 		add_target(reclaim, hosts.entries[i].name);
 	return 0;

@@ -88,6 +88,7 @@ static int read_hosts(struct scenario *scenario, struct error *err)
 				      "local:8 for 8 slots");
 	if (network_flags_hosts(&scenario->hosts, scenario->flags->hosts, err) < 0)
 		return -1;
+	network_flags_keep_numbers(&scenario->hosts, NULL, scenario->flags->links);
 	scenario->env.slots = hosts_slots(hosts);
 	slots = xcalloc(hosts->count, sizeof(*slots));
 	for (size_t i = 0; i < hosts->count; i++) {

@@ -66,6 +66,7 @@ int train_hosts(struct train *train, const char *fallback, struct error *err)
 	if (variables_resolve(&train->variables, train->load, err) < 0 ||
 	    network_flags_hosts(&train->hosts, spec, err) < 0)
 		return -1;
+	network_flags_keep_numbers(&train->hosts, train->rundir.path, train->load->job.plan.links);
 	variables_warn(train->load, &train->hosts);
 	if (train->flags->detach)
 		ssh_warn_forwarded(&train->hosts);

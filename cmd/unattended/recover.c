@@ -28,6 +28,7 @@ static int write_hosts(const struct rundir *rundir, const struct train_flags *fl
 	const struct json *list = json_get(record, "hosts");
 	SCOPED(settings_release) struct settings recipe = { 0 };
 	SCOPED(hosts_release) struct hosts hosts = { 0 };
+	SCOPED(opt_texts_release) struct opt_texts known = { 0 };
 	SCOPED_BUF struct buf names = { 0 }, text = { 0 };
 	const char *spec;
 
@@ -41,6 +42,9 @@ static int write_hosts(const struct rundir *rundir, const struct train_flags *fl
 				flags->job.hosts || file_exists(spec) ? spec : buf_text(&names),
 				err) < 0)
 		return -1;
+	for (size_t i = 0; i < json_size(list); i++)
+		opt_texts_add(&known, json_get_text_or(json_at(list, i), "name", ""));
+	hosts_keep_numbers(&hosts, &known);
 	hosts_print(&hosts, &text);
 	return rundir_write(rundir, RUNDIR_HOSTS, text.data, text.length, err);
 }

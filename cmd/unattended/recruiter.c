@@ -171,6 +171,7 @@ int recruiter_resize(void *recruiter, const struct json *question, struct error 
 
 	if (spec && network_flags_hosts(&given, spec, err) < 0)
 		return -1;
+	network_flags_keep_numbers(&given, dir, NULL);
 	next = members_complete(&members, &given, spec && !file_exists(spec));
 	hosts = next.entries;
 	for (size_t i = 0; i < given.count; i++) {

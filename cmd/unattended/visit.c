@@ -47,7 +47,8 @@ static int run_script(const struct visit *visit, const char *script, struct buf 
 const struct host *visit_host_named(const struct hosts *hosts, const char *name)
 {
 	for (size_t i = 0; i < hosts->count; i++)
-		if (strcmp(hosts->entries[i].name, name) == 0)
+		if (strcmp(hosts->entries[i].name, name) == 0 ||
+		    (name[0] && strcmp(hosts->entries[i].number, name) == 0))
 			return &hosts->entries[i];
 	return NULL;
 }

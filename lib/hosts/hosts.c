@@ -9,6 +9,7 @@
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/config/opt.h"
 #include "lib/config/setting.h"
 
 size_t hosts_slots(const struct hosts *hosts)
@@ -199,6 +200,19 @@ bool hosts_remote(const struct hosts *hosts)
 		if (!hosts->entries[i].local)
 			return true;
 	return false;
+}
+
+void hosts_keep_numbers(struct hosts *hosts, const struct opt_texts *known)
+{
+	for (size_t i = 0; i < hosts->count; i++) {
+		struct host *host = &hosts->entries[i];
+
+		if (host->number[0] && opt_texts_contain(known, host->number) &&
+		    !opt_texts_contain(known, host->name)) {
+			free(host->name);
+			host->name = xstrdup(host->number);
+		}
+	}
 }
 
 void host_release(struct host *host)

@@ -10,6 +10,7 @@
 
 struct buf;
 struct json;
+struct opt_texts;
 struct settings;
 struct ssh_resolver;
 
@@ -38,8 +39,9 @@ struct host_endpoint {
  * ignored.
  */
 struct host {
-	char *name; /* as the user wrote it; used in messages and passed to ssh */
-	bool local; /* this machine, without SSH; the fields up to `slots` are unset */
+	char *name;	/* as the user wrote it; used in messages and passed to ssh */
+	char number[8]; /* position in its list, if it is named by its address; otherwise "" */
+	bool local;	/* this machine, without SSH; the fields up to `slots` are unset */
 	/* The SSH settings that the user gave, as lines of YAML, from which the others are derived.
 	 */
 	char *written;
@@ -126,6 +128,9 @@ const char *host_ports(const struct host *host, const char *usual);
  * one. */
 struct host_endpoint host_public(const struct host *host, const char *dialled, uint16_t port);
 const char *host_family_word(const struct host *host); /* "inet", "inet6" or "any" */
+/* Up to 0.5.0, list items without a name were numbered. Restores those names if `known`, the hosts
+ * of a run or a links file, uses them. */
+void hosts_keep_numbers(struct hosts *hosts, const struct opt_texts *known);
 void host_release(struct host *host);
 void hosts_release(struct hosts *hosts);
 

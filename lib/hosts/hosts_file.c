@@ -1,13 +1,17 @@
 /* Hosts files: native YAML, and the one-host-a-line form of MPI. */
 #include <ctype.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/line.h"
 #include "lib/base/memory.h"
+#include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
+#include "lib/config/opt.h"
+#include "lib/config/recipe.h"
 #include "lib/config/yaml.h"
 #include "lib/hosts/hosts_entry.h"
 #include "lib/hosts/hosts_load.h"
@@ -97,6 +101,24 @@ static const char *name_key(const struct settings *own, bool item)
 	return NULL;
 }
 
+/* True if `entry` is an item of a list, and no other host has its address. Unlike a host that is
+ * written as "0:", an item starts where its value does. */
+static bool has_own_address(const struct reading *r, const struct setting *entry,
+			    const char *address)
+{
+	for (size_t i = 0; i < r->all->count; i++) {
+		const struct setting *other = &r->all->entries[i];
+
+		if (opt_texts_contain(&(struct opt_texts){ other->values, other->count },
+				      address) &&
+		    !dotted_starts_with(other->key, entry->key) &&
+		    !dotted_ends_with(other->key, "proxy_jump"))
+			return false;
+	}
+	return entry->place.line == entry->value_location.line &&
+	       entry->place.column == entry->value_location.column;
+}
+
 typedef void read_child(struct reading *r, const struct setting *entry, const char *component,
 			const struct settings *inherited);
 
@@ -122,7 +144,8 @@ static void read_host(struct reading *r, const struct setting *entry, const char
 	SCOPED_FREE char *name = yaml_show_dots(xstrdup(component));
 	bool item = strspn(name, "0123456789") == strlen(name);
 	SCOPED(settings_release) struct settings own = level_settings(r, prefix, inherited);
-	const char *key = name_key(&own, item);
+	const char *key = name_key(&own, item), *address = recipe_first(&own, "address");
+	size_t next = r->hosts->count;
 
 	if (entry->kind == SETTING_SCALAR && item) {
 		add_host(r, entry->values[0], entry->value_location, &own);
@@ -146,6 +169,11 @@ static void read_host(struct reading *r, const struct setting *entry, const char
 		problems_add(
 			r->problems, entry->place,
 			"the host has no name; write each item as '- {name: node1, slots: 4}'");
+	} else if (item && address && has_own_address(r, entry, address)) {
+		add_host(r, address, entry->place, &own);
+		if (r->hosts->count > next)
+			snprintf(r->hosts->entries[next].number, sizeof(r->hosts->entries->number),
+				 "%s", name);
 	} else {
 		add_host(r, name, entry->place, &own);
 	}

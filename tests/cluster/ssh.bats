@@ -310,8 +310,18 @@ waits_for_h2() {
 
 @test "a login shell that talks, and one that is not bash, do no harm" {
 	lab exec h1 sh -c 'echo "echo welcome to h1; echo oops >&2" >/root/.bashrc'
+	lab exec h1 tee -a /root/.bashrc <<<"printf '\e[5 q'" # no newline follows
 	train --quiet
 	lab exec h1 rm /root/.bashrc
+}
+
+@test "hosts without names keep the numbers that a links file or a run has for them" {
+	sed -i -E '/^  h[34]:/d; s/^  h[12]:/  -/' hosts.yaml
+	printf 'from,to,bandwidth_mbps\n0,1,100\n1,0,100\n' >links.csv
+	user plan "$recipe" --hosts hosts.yaml --links links.csv --compute 1ms
+	train --quiet --links links.csv --set train.steps=2
+	user resume run --quiet --hosts hosts.yaml --set plan.links=none --set train.steps=4
+	assert_equal "$(sed -n 's/.*- name: //p' run/hosts.yaml | xargs)" "0 1"
 }
 
 @test "a killed worker ends the run with status 3, its host's name, and nothing left behind" {

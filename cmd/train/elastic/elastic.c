@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "cmd/cli/cmd.h"
+#include "cmd/cli/network_flags.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/attempt/attempt.h"
@@ -218,6 +219,7 @@ static int elastic_resize(void *arg, const struct json *question, struct error *
 
 	if (spec && read_hosts(&hosts, spec, err) < 0)
 		return -1;
+	network_flags_keep_numbers(&hosts, ((struct elastic *)arg)->train->rundir.path, NULL);
 	return elastic_change(arg, question, &hosts, spec && !file_exists(spec), err);
 }
 

@@ -25,3 +25,23 @@ load ../../support/dstrain
 		        assert there == value or [key, value] in (["proxy_jump", "none"], ["host_key_check", False]), (key, there, value)
 	END
 }
+
+@test "items without a name are named by their addresses, unless those repeat" {
+	cat >typed.yaml <<-'END'
+		hosts:
+		  - address: 127.0.0.2
+		  - {address: 127.0.0.3, port: 2201, proxy_jump: 127.0.0.2}
+		  - {address: 127.0.0.3, port: 2202}
+		groups:
+		  named: {hosts: {7: {address: 127.0.0.4}}}
+	END
+	./dstrain hosts show -H typed.yaml >shown
+	assert_equal "$(sed -n 's/.*- name: //p' shown | xargs)" "127.0.0.2 1 2 7"
+}
+
+@test "identity_file suggests identity" {
+	printf 'hosts:\n  a: {identity_file: key}\n' >typed.yaml
+	run ./dstrain hosts show -H typed.yaml
+	assert_failure 2
+	assert_output --partial "did you mean 'identity'?"
+}
