@@ -12,6 +12,7 @@
 #include "lib/links/host_classes.h"
 #include "lib/links/host_tree.h"
 #include "lib/links/links.h"
+#include "lib/links/links_relay.h"
 #include "lib/links/rack_names.h"
 #include "lib/links/segment_index.h"
 #include "lib/plan/pattern.h"
@@ -317,11 +318,24 @@ static void describe_shared_link(struct drawing *d, struct buf *out)
 		 d->slow_share > 0 ? " between the racks" : "", d->index.sides[worst].count);
 }
 
+static void describe_relay(struct drawing *d, double bytes_per_s, struct buf *out)
+{
+	buf_addf(out, LINKS_RELAY " (%s)", units_show_bits(bytes_per_s).text);
+	if (is_uneven(&d->all))
+		d->slow_rate = HOST_TREE_EQUAL * bytes_per_s;
+}
+
 static void draw_bottleneck(struct drawing *d)
 {
+	const struct link_segment *relay = links_relay(d->links);
+	bool has_fast_relay = relay && relay->bytes_per_s > HOST_TREE_EQUAL * d->all.slowest;
 	SCOPED_BUF struct buf text = { 0 };
 
-	if (isnan(d->all.slowest))
+	if (relay && !has_fast_relay)
+		describe_relay(d, relay->bytes_per_s, &text);
+	else if (!relay && d->diagram->has_relay)
+		buf_addf(&text, LINKS_RELAY);
+	else if (isnan(d->all.slowest))
 		buf_addf(&text, "unknown; find it with `dstrain probe`");
 	else if (is_uneven(&d->all))
 		describe_slow_link(d, &text);
@@ -332,6 +346,8 @@ static void draw_bottleneck(struct drawing *d)
 	else
 		describe_shared_link(d, &text);
 	table_add_pair(&d->table, "bottleneck", "%s", buf_text(&text));
+	if (has_fast_relay)
+		table_add_pair(&d->table, "  note", "some pairs use " LINKS_RELAY);
 }
 
 static bool uses_bottleneck(const struct drawing *d, const int *ranks, int count)

@@ -14,7 +14,8 @@ struct diagram {
 	const struct pattern *faster;  /* an alternative to it; may be NULL */
 	const int *host_of;	       /* [world] ascending; for the pattern */
 	int world;
-	bool complete; /* do not shorten long lists */
+	bool has_relay; /* some pairs need it, even if `links` do not show that */
+	bool complete;	/* do not shorten long lists */
 };
 
 /* Returns lines that fit 80 columns, also in the log. Caller frees. */

@@ -1,4 +1,4 @@
-/* Warnings about scores that are optimistic, or that cannot be compared between runs. */
+/* Warnings about optimistic scores, and about results that cannot be compared between runs. */
 #include "cmd/report/caveats.h"
 
 #include <math.h>
@@ -14,8 +14,11 @@
 #include "lib/base/scoped.h"
 #include "lib/config/recipe.h"
 #include "lib/config/words.h"
+#include "lib/links/links_relay.h"
 #include "lib/rundir/inputs.h"
+#include "lib/rundir/layout.h"
 #include "lib/rundir/run_file.h"
+#include "lib/system/file.h"
 
 struct recorded_run {
 	const struct subject *subject;
@@ -178,6 +181,19 @@ static void compare_scores(struct caveats *out, const struct recorded_run *first
 	out->loss_differs |= loss != NULL;
 }
 
+/* A run has a diagram even if it has not measured its links. */
+static void check_relay(struct caveats *out, const struct subject *run)
+{
+	SCOPED_FREE char *path = path_join(run->run.dir, RUNDIR_DIAGRAM);
+	SCOPED_BUF struct buf diagram = { 0 };
+
+	if (file_read(&diagram, path, 1 << 20, IGNORE_ERROR) == 0 &&
+	    strstr(buf_text(&diagram), LINKS_RELAY))
+		add_caveat(out, xasprintf("%s: some hosts could not connect, so their bottleneck "
+					  "was " LINKS_RELAY,
+					  run->label));
+}
+
 void caveats_find(struct caveats *out, const struct subject *runs, size_t count)
 {
 	SCOPED_FREE struct recorded_run *all = xcalloc(count, sizeof(*all));
@@ -192,6 +208,7 @@ void caveats_find(struct caveats *out, const struct subject *runs, size_t count)
 			add_caveat(out, xasprintf("%s: %s", runs[i].label, rise));
 		run->subject = &runs[i];
 		read_record(out, run);
+		check_relay(out, &runs[i]);
 		if (run->inputs && first_recorded)
 			compare_records(out, first_recorded, run);
 		else if (run->inputs)

@@ -17,6 +17,7 @@
 #include "lib/config/setting.h"
 #include "lib/links/host_tree.h"
 #include "lib/links/links.h"
+#include "lib/links/links_relay.h"
 #include "lib/links/segment_index.h"
 #include "lib/links/topology.h"
 #include "lib/plan/groups.h"
@@ -145,7 +146,8 @@ static struct json *racks_json(const struct links *links)
 	for (size_t i = 0; i < links->hosts; i++)
 		add_node(&nodes, xstrdup(links->names[i]), NULL);
 	for (size_t i = 0; i < links->segment_count; i++)
-		add_segment(&nodes, &links->segments[i]);
+		if (!link_is_relay(&links->segments[i]))
+			add_segment(&nodes, &links->segments[i]);
 	for (int n = tree.root + 1; n < tree.count; n++)
 		add_branch(&nodes, &tree, n, members + (size_t)(n - tree.root) * links->hosts);
 	for (size_t i = 0; i < nodes.count; i++) {
