@@ -63,7 +63,7 @@ static void print_list(struct buf *out, const char *key, char *const *texts, siz
 char *host_print_written(const struct settings *given)
 {
 	static const char others[] =
-		" local slots network data_addr public_ports group python "
+		" local slots network ports data_addr public_ports group python "
 		"share data_dir gpus owner env "; /* print_hosts writes these */
 	struct buf out = { 0 };
 
@@ -143,6 +143,7 @@ static void print_hosts(const struct hosts *hosts, bool resolved, struct buf *ou
 		if (host->share > 0)
 			buf_addf(out, "    share: %.15g\n", host->share);
 		hosts_print_text(out, "network", host->network);
+		hosts_print_text(out, "ports", host->public_ports ? NULL : host->ports);
 		hosts_print_text(out, "data_addr", host->data_addr);
 		for (size_t j = 0; j < json_size(host->public_ports); j++)
 			buf_addf(out, "%s      %s: %u\n", j ? "" : "    public_ports:\n",

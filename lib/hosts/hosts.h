@@ -86,10 +86,10 @@ struct host {
 	size_t slots;	 /* workers to start; at least 1 */
 	bool one_slot;	 /* slots was not configured and defaults to one worker */
 	double share;	 /* of each slot in a command's batches, relative to others; 0: unset */
-	char *network;	 /* CIDR subnet in which the worker binds an address */
+	char *network;	 /* interface or CIDR subnet in which the worker binds an address */
 	char *data_addr; /* exact address to bind instead */
 	struct json *public_ports; /* object from each local port to its public number */
-	char *ports;		   /* those local ports, as a list for sock_ports */
+	char *ports;		   /* those local ports, or `ports:`, as a list for sock_ports */
 	char **env;		   /* "NAME=value" */
 	size_t env_count;
 	char *group;	/* site, rack or NULL */
@@ -120,8 +120,8 @@ char *hosts_shares(const struct hosts *hosts);
 void hosts_print(const struct hosts *hosts, struct buf *out);
 void hosts_print_resolved(const struct hosts *hosts, struct buf *out); /* with all SSH settings */
 char *host_print_written(const struct settings *given); /* for host.written; caller frees */
-/* The local ports at which other hosts can reach this one, as a list for sock_ports: those of
- * public_ports, or else `usual` (transport.port; may be NULL), or else "0" for any. */
+/* The local ports at which other hosts can reach this one, as a list for sock_ports: its
+ * `ports`, or else `usual` (transport.port; may be NULL), or else "0" for any. */
 const char *host_ports(const struct host *host, const char *usual);
 /* Returns where other hosts dial a local port through NAT. `dialled` is the address that SSH
  * connected to. The result borrows that or `data_addr`. Its port is 0 if public_ports omits this

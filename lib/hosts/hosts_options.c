@@ -1,5 +1,6 @@
 /* Settings of one host: the keys of a hosts file, and their defaults. */
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <string.h>
 #include <strings.h>
 #include <sys/socket.h>
@@ -18,13 +19,14 @@
 #include "lib/hosts/hosts_entry.h"
 #include "lib/hosts/ssh_config.h"
 #include "lib/system/file.h"
+#include "lib/system/sock.h"
 
 enum { MOST_GPUS = 1023 };
 
 struct host_options {
 	bool local, ssh_config, identities_only, agent_only, hash_known_hosts;
 	char *address, *user, *network, *data_addr, *host_key, *host_key_alias, *group, *python;
-	char *owner_hours, *owner_cpu, *data_dir;
+	char *owner_hours, *owner_cpu, *data_dir, *ports;
 	char *proxy_jump, *proxy_command, *bind_address, *identity_agent, *control_path;
 	char *host_key_algorithms, *public_key_algorithms, *ssh_config_file;
 	struct opt_counts gpus;
@@ -62,7 +64,9 @@ static const struct opt host_table[] = {
 	{ "share", OPT_REAL, AT(share), "1",
 	  "relative part of a script's batches that each slot takes", .min = 1e-3, .max = 1e6 },
 	{ "network", OPT_TEXT, AT(network), "",
-	  "subnet for training traffic, such as 10.0.0.0/24" },
+	  "interface or subnet for training traffic, such as ib0 or 10.0.0.0/24" },
+	{ "ports", OPT_TEXT, AT(ports), "",
+	  "ports that are open to the other hosts, such as 40000-40100" },
 	{ "data_addr", OPT_TEXT, AT(data_addr), "", "IP address for training traffic" },
 	{ "proxy_jump", OPT_TEXT, AT(proxy_jump), "", "jump hosts, as user@host:port[,...]" },
 	{ "host_key", OPT_TEXT, AT(host_key), "",
@@ -209,6 +213,13 @@ static bool is_address(const char *text)
 	return inet_pton(AF_INET, text, room) == 1 || inet_pton(AF_INET6, text, room) == 1;
 }
 
+/* Linux allows 15 characters. A first letter distinguishes a name from a mistyped subnet. */
+static bool is_interface(const char *text)
+{
+	return isalpha((unsigned char)text[0]) && strlen(text) <= 15 && !strpbrk(text, "/, \t\n") &&
+	       !is_address(text);
+}
+
 static bool is_network(const char *text)
 {
 	const char *slash = strchr(text, '/');
@@ -269,16 +280,33 @@ static void check_texts(const struct host_options *options, const struct setting
 				     "starts with / or ~/ and has no special characters",
 				     options->python);
 
-	if (options->network && !is_network(options->network))
-		hosts_options_report(
-			problems, given, "network",
-			"is not a valid subnet; use CIDR notation, such as 10.0.0.0/24",
-			options->network);
+	if (options->network && !is_network(options->network) && !is_interface(options->network))
+		hosts_options_report(problems, given, "network",
+				     "is not a valid subnet; use CIDR notation, such as "
+				     "10.0.0.0/24, or the name of an interface",
+				     options->network);
 	if (key && strncmp(key, "SHA256:", 7) != 0 && !strchr(key, ' '))
 		hosts_options_report(problems, given, "host_key",
 				     "is not a valid host key; use 'TYPE BASE64' as in "
 				     "known_hosts, or 'SHA256:...'",
 				     key);
+}
+
+/* `public_ports` takes priority, because `ports` may be a default for all hosts. */
+static void take_range(const char *range, struct host *host, const struct settings *given,
+		       struct problems *problems)
+{
+	unsigned low, high;
+
+	sock_ports(range, &low, &high);
+	if (!sock_is_port_range(range))
+		hosts_options_report(problems, given, "ports",
+				     "is not a port or a range such as 40000-40100", range);
+	else if (!host->ports && low > 0 && high - low + 1 < host->slots)
+		hosts_options_report(problems, given, "ports", "must include a port for each slot",
+				     range);
+	else if (!host->ports)
+		host->ports = xstrdup(range);
 }
 
 /* Takes identities, known hosts and variables; the rows of the table read the other texts. */
@@ -306,6 +334,8 @@ static void read_options(struct host_options *options, struct host *host, struct
 	opt_read(host_table, given, "", options, &known, problems);
 	host->slots = options->slots;
 	take_ports(given, host, problems);
+	if (options->ports)
+		take_range(options->ports, host, given, problems);
 	for (size_t i = 0; i < ARRAY_SIZE(other_keys); i++)
 		settings_add(&known, other_keys[i], SETTING_SECTION, nowhere);
 	for (size_t i = 0; i < given->count; i++)

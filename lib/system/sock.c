@@ -102,6 +102,17 @@ int sock_listen(int *out, const char *address, uint16_t *port, struct error *err
 	return 0;
 }
 
+bool sock_is_port_range(const char *text)
+{
+	unsigned low, high;
+	char rest;
+	int fields = sscanf(text, "%5u-%5u%c", &low, &high, &rest);
+
+	if (fields == 1 && strspn(text, "0123456789") == strlen(text))
+		return low <= 65535 && strlen(text) <= 5;
+	return fields == 2 && low > 0 && low <= high && high <= 65535;
+}
+
 const char *sock_ports(const char *ports, unsigned *low, unsigned *high)
 {
 	const char *comma = strchr(ports, ',');

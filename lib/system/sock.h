@@ -13,9 +13,9 @@ struct iovec;
 enum { SOCK_NAME = 64 }; /* "192.168.1.2:4000", "[fe80::1%eth0]:4000" */
 
 /* Remedy for an unreachable port of a worker. */
-#define SOCK_CLOSED_ADVICE                                                                      \
-	"open the port in the firewall (set a fixed port with transport: {port: ...}), or set " \
-	"`network:` to a network that both hosts share; if NAT changes the port numbers, list " \
+#define SOCK_CLOSED_ADVICE                                                                        \
+	"open a range of ports in the firewall and set `ports:` to it in the hosts file, or set " \
+	"`network:` to a network that the hosts share; if NAT changes the port numbers, list "    \
 	"them in `public_ports:`"
 
 /* An MTU black hole, with the size of the packets, and its remedy. */
@@ -27,6 +27,8 @@ enum { SOCK_NAME = 64 }; /* "192.168.1.2:4000", "[fe80::1%eth0]:4000" */
 
 /* *port 0 means any; it becomes the actual port. */
 int sock_listen(int *out, const char *address, uint16_t *port, struct error *err);
+/* True for a port, a range such as "40000-40100", or "0". */
+bool sock_is_port_range(const char *text);
 /* Reads the first range of a valid list of ports, such as "40000-40100,40200". A single port is a
  * range of one, and "0" means any. Returns the rest of the list, or "" after the last range. */
 const char *sock_ports(const char *ports, unsigned *low, unsigned *high);

@@ -3,6 +3,7 @@
 #include "runtime/agent/address.h"
 
 #include <arpa/inet.h>
+#include <ctype.h>
 #include <ifaddrs.h>
 #include <net/if.h>
 #include <netdb.h>
@@ -27,6 +28,7 @@ struct network {
 
 struct interface {
 	char name[IF_NAMESIZE], address[INET6_ADDRSTRLEN];
+	char subnet[INET6_ADDRSTRLEN + 12];
 	unsigned flags;
 };
 
@@ -65,7 +67,21 @@ static bool within(const struct sockaddr *from, const struct network *network)
 	return true;
 }
 
-/* Returns the IPv4 and IPv6 addresses of this host. Caller frees. */
+static void set_subnet(struct interface *interface, const struct ifaddrs *from)
+{
+	struct network network = { .family = from->ifa_addr->sa_family };
+	const unsigned char *mask = raw_address(from->ifa_netmask);
+	char text[INET6_ADDRSTRLEN] = "";
+
+	for (size_t i = 0; i < (network.family == AF_INET6 ? 16u : 4u); i++) {
+		network.address[i] = raw_address(from->ifa_addr)[i] & mask[i];
+		network.bits += (unsigned)__builtin_popcount(mask[i]);
+	}
+	inet_ntop(network.family, network.address, text, sizeof(text));
+	snprintf(interface->subnet, sizeof(interface->subnet), "%s/%u", text, network.bits);
+}
+
+/* Returns the IPv4 and then the IPv6 addresses of this host. Caller frees. */
 static struct interface *list_interfaces(size_t *count)
 {
 	struct interface *list = NULL;
@@ -78,9 +94,12 @@ static struct interface *list_interfaces(size_t *count)
 		struct interface next = { .flags = at->ifa_flags };
 
 		snprintf(next.name, sizeof(next.name), "%s", at->ifa_name);
-		if (at->ifa_addr && inet_ntop(at->ifa_addr->sa_family, raw_address(at->ifa_addr),
-					      next.address, sizeof(next.address)))
-			ARRAY_APPEND(list, *count, next);
+		if (!at->ifa_addr || !inet_ntop(at->ifa_addr->sa_family, raw_address(at->ifa_addr),
+						next.address, sizeof(next.address)))
+			continue;
+		if (at->ifa_netmask)
+			set_subnet(&next, at);
+		ARRAY_APPEND(list, *count, next);
 	}
 	freeifaddrs(all);
 	return list;
@@ -140,6 +159,17 @@ static bool is_private(const char *address)
 	return false;
 }
 
+/* True for the address that an interface's name stands for: its first one, except for link-local
+ * IPv6 addresses, which cannot be dialled without a scope. */
+static bool is_primary(const struct interface *all, size_t i)
+{
+	for (size_t k = 0; k <= i; k++)
+		if (strcmp(all[k].name, all[i].name) == 0 &&
+		    !is_within(all[k].address, "fe80::/10"))
+			return k == i;
+	return false;
+}
+
 static bool can_bind(const char *address)
 {
 	uint16_t port = 0;
@@ -185,15 +215,17 @@ static char *from_network(const struct address_hints *hints, struct error *err)
 	size_t count;
 	SCOPED_FREE struct interface *all = list_interfaces(&count);
 
-	if (parse_network(&network, hints->network) < 0) {
+	if (!isalpha((unsigned char)hints->network[0]) &&
+	    parse_network(&network, hints->network) < 0) {
 		error_set(err, "invalid network '%s'; use CIDR notation, such as 10.0.0.0/24",
 			  hints->network);
 		return NULL;
 	}
 	for (size_t i = 0; i < count; i++) {
-		if (is_within(all[i].address, hints->network))
+		if (is_within(all[i].address, hints->network) ||
+		    (strcmp(all[i].name, hints->network) == 0 && is_primary(all, i)))
 			return xstrdup(all[i].address);
-		buf_addf(&seen, "%s%s", i ? ", " : "", all[i].address);
+		buf_addf(&seen, "%s%s (%s)", i ? ", " : "", all[i].address, all[i].name);
 	}
 	if (is_within(hints->dialled, hints->network) ||
 	    is_within(hints->data_addr, hints->network))
@@ -274,19 +306,46 @@ char *address_interface(const char *address)
 	return NULL;
 }
 
+struct json *address_list(void)
+{
+	size_t count;
+	SCOPED_FREE struct interface *all = list_interfaces(&count);
+	struct json *list = json_array_new();
+
+	for (size_t i = 0; i < count; i++) {
+		struct json *entry;
+
+		if ((all[i].flags & (IFF_RUNNING | IFF_LOOPBACK)) != IFF_RUNNING ||
+		    !is_primary(all, i))
+			continue;
+		entry = json_add_object(list, NULL);
+		json_add_text(entry, "name", all[i].name);
+		json_add_text(entry, "address", all[i].address);
+		json_add_text(entry, "subnet", all[i].subnet);
+	}
+	return list;
+}
+
 int address_listen(int *out, const struct json *request, struct json *reply, struct error *err)
 {
 	SCOPED_FREE char *reached = address_reached_by();
-	struct address_hints hints = { .data_addr = json_get_text(request, "data_addr"),
-				       .network = json_get_text(request, "network"),
-				       .reached_by = reached };
+	struct address_hints hints = { .data_addr = json_get_text_or(request, "data_addr", ""),
+				       .network = json_get_text_or(request, "network", ""),
+				       .reached_by = reached,
+				       .loopback_allowed =
+					       json_get_bool(request, "loopback_allowed", false),
+				       .dialled = json_get_text(request, "dialled"),
+				       .towards = json_get_text(request, "towards") };
 	SCOPED_FREE char *address = address_pick(&hints, err);
+	SCOPED_FREE char *interface = address ? address_interface(address) : NULL;
 	uint16_t port = 0;
 
 	if (!address ||
 	    sock_listen_among(out, address, json_get_text(request, "ports"), &port, err) < 0)
 		return -1;
 	json_add_text(reply, "address", address);
+	json_add_text(reply, "public_address", address_public(&hints, address));
+	json_add_text(reply, "interface", interface);
 	json_add_count(reply, "port", port);
 	return 0;
 }

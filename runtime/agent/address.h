@@ -9,8 +9,8 @@ struct json;
 
 /* In order of priority; "": unknown. */
 struct address_hints {
-	const char *data_addr;	/* exact address */
-	const char *network;	/* or the host's address in this CIDR subnet */
+	const char *data_addr; /* exact address */
+	const char *network;   /* or the host's address in this CIDR subnet, or on this interface */
 	const char *reached_by; /* or address_reached_by, unless that is a tunnel */
 	bool loopback_allowed;	/* all ranks are local: prefer 127.0.0.1 to `reached_by` */
 	const char *dialled;	/* address that SSH connected to; may be NULL */
@@ -30,8 +30,12 @@ const char *address_public(const struct address_hints *hints, const char *picked
  * process; "" if there is neither. Caller frees. */
 char *address_reached_by(void);
 
-/* Listens as the `data_addr`, `network` and `ports` of an agent's request allow, and adds `address`
- * and `port` to the reply. */
+/* Returns the `name`, `address` and `subnet` of each running interface except the loopback. Caller
+ * frees. */
+struct json *address_list(void);
+
+/* Listens as the hints and `ports` in an agent's request allow. Adds `address`, `public_address`,
+ * `interface` and `port` to the reply. */
 int address_listen(int *out, const struct json *request, struct json *reply, struct error *err);
 
 /* Returns the name of the interface that has this address, or NULL; caller frees. */

@@ -14,6 +14,7 @@
 #include "lib/metrics/metrics.h"
 #include "lib/protocol/output_files.h"
 #include "lib/schedule/policy.h"
+#include "lib/system/sock.h"
 #include "runtime/job/census.h"
 #include "runtime/job/class_weights.h"
 #include "runtime/job/conflicts.h"
@@ -219,17 +220,6 @@ static void read_section(const struct job_section *s, struct job *job, struct se
 }
 
 /* Parses "40000-40100"; one number is a range of one. */
-static int check_port_range(const char *text)
-{
-	unsigned low, high;
-	char rest;
-	int fields = sscanf(text, "%5u-%5u%c", &low, &high, &rest);
-
-	if (fields == 1 && strspn(text, "0123456789") == strlen(text))
-		return low <= 65535 ? 0 : -1;
-	return fields == 2 && low > 0 && low <= high && high <= 65535 ? 0 : -1;
-}
-
 static bool names_a_directory(const char *name)
 {
 	if (!name || name[0] == '.' || strlen(name) > NAME_BYTES)
@@ -319,7 +309,7 @@ static void job_check(const struct job *job, const struct settings *resolved,
 		problems_add(problems, where->value_location,
 			     "plan.links: must be auto, probe, none or a file name");
 	where = settings_find(resolved, "transport.port");
-	if (job->params.port && check_port_range(job->params.port) < 0)
+	if (job->params.port && !sock_is_port_range(job->params.port))
 		problems_add(problems, where->value_location,
 			     "transport.port: invalid port '%s'; expected a port or a range such "
 			     "as 40000-40100",

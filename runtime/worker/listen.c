@@ -28,7 +28,14 @@ static int listen_in_range(const struct control_plan *plan, const struct job *jo
 	if (strcmp(ports, "0") == 0)
 		return -1;
 	return error_append(err, "; %s must include a free port for each rank",
-			    plan->ports[0] ? "`public_ports:`" : "the transport.port range");
+			    plan->ports[0] ? "`ports:` or `public_ports:`"
+					   : "the transport.port range");
+}
+
+/* A program on a single host needs no open port. */
+static const char *launch_ports(const struct control_plan *plan, const struct job *job)
+{
+	return plan->ports[0] && !plan->loopback_allowed ? plan->ports : job->params.port;
 }
 
 /* Launched programs listen on all addresses, and connect to the one reported without any relay. */
@@ -74,7 +81,7 @@ int listen_all(const struct control_plan *plan, struct rank *ranks, const struct
 
 		ranks[i].listener = -1;
 		if (job_launches(job))
-			status = launch_reserve(&ranks[i], job->params.port, &at.port, err);
+			status = launch_reserve(&ranks[i], launch_ports(plan, job), &at.port, err);
 		else if (!transport->threads)
 			status = listen_in_range(plan, job, &at, &ranks[i].listener, err);
 		if (status < 0)

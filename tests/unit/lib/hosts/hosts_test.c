@@ -285,7 +285,10 @@ static void yaml_mistakes_come_all_at_once_with_places(void **state)
 	expect("hosts:\n  aa: {slots: 0}\n  node[1-3]: {network: 10.0.0.0}\n",
 	       "bad.yaml:2:15: slots: '0' is out of range; expected 1 to 4096\n"
 	       "bad.yaml:3:24: network: '10.0.0.0' is not a valid subnet; use CIDR notation, such "
-	       "as 10.0.0.0/24\n");
+	       "as 10.0.0.0/24, or the name of an interface\n");
+	expect("hosts:\n  aa: {ports: 9-8, network: ib0}\n  bb: {ports: 8-9, slots: 3}\n",
+	       "bad.yaml:2:15: ports: '9-8' is not a port or a range such as 40000-40100\n"
+	       "bad.yaml:3:15: ports: '8-9' must include a port for each slot\n");
 	expect("hosts:\n  aa: {env: {A: \"$(reboot)\", B: ok}}\n",
 	       "bad.yaml:2:17: env: the value of 'A' must not contain quotes, $, `, !, \\ or "
 	       "newlines\n");

@@ -46,6 +46,9 @@ static void a_network_picks_the_address_within_it(void **state)
 {
 	(void)state;
 	assert_picked(hints_of("", "127.0.0.0/8", "192.0.2.9", true), "127.0.0.1");
+	assert_picked(hints_of("", "lo", "192.0.2.9", true), "127.0.0.1");
+	assert_refused(hints_of("", "absent0", "", true),
+		       "no address in network 'absent0'; its addresses are 127.0.0.1 (lo)");
 	assert_picked(hints_of("", "127.0.0.1/32", "", true), "127.0.0.1");
 	assert_refused(hints_of("", "127.0.0.2/32", "", true),
 		       "no address in network '127.0.0.2/32'; its addresses are 127.0.0.1");
@@ -63,10 +66,10 @@ static void one_family_is_not_taken_for_the_other(void **state)
 
 static void what_is_no_network_is_refused(void **state)
 {
-	static const char *const wrong[] = { "10.0.0.0",      "10.0.0.0/33",  "10.0.0/24",
-					     "10.0.0.0/",     "10.0.0.0/24x", "::/129",
-					     "eth0",	      "10.0.0.0/-1",  "/24",
-					     "1.2.3.4/24/24", "300.0.0.0/8" };
+	static const char *const wrong[] = { "10.0.0.0",    "10.0.0.0/33",  "10.0.0/24",
+					     "10.0.0.0/",   "10.0.0.0/24x", "::/129",
+					     "10.0.0.0/-1", "/24",	    "1.2.3.4/24/24",
+					     "300.0.0.0/8" };
 
 	(void)state;
 	for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++)
