@@ -9,6 +9,7 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/commands.h"
 #include "cmd/recipe/job_load.h"
+#include "cmd/train/plan/probe_launch.h"
 #include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
@@ -76,7 +77,9 @@ static struct json *hosts_host_json(const struct host *host)
 	json_add_count(json, "slots", host->slots);
 	json_add_text(json, "network", host->network);
 	json_add_text(json, "data_addr", host->data_addr);
-	if (host->ports)
+	if (host->ports && !host->public_ports)
+		json_add_text(json, "ports", host->ports);
+	if (host->public_ports)
 		json_add(json, "public_ports", json_clone(host->public_ports));
 	json_add_text(json, "group", host->group);
 	json_add_texts(json, "env", host->env, host->env_count);
@@ -119,9 +122,12 @@ static int hosts(const struct flags *common)
 	struct error err;
 	SCOPED_FREE char *allocated =
 		spec || flags->job.recipe ? NULL : allocation_hosts(NULL, false);
+	bool has_job = flags->job.recipe || flags->job.set.count;
 	bool valid = !flags->job.recipe || job_load(&load, flags->job.recipe, &flags->job) == 0;
 
 	stop_install(false);
+	if (has_job && !flags->job.recipe)
+		valid = job_load_text(&load, probe_recipe, "hosts", &flags->job) == 0;
 	if (flags->job.recipe && valid)
 		spec = load.job.params.hosts;
 	else if (allocated)
@@ -137,19 +143,16 @@ static int hosts(const struct flags *common)
 		return output_failure(EXIT_USAGE, &err);
 	if (strcmp(word, "show") == 0)
 		return hosts_show(&loaded, flags);
-	if (flags->job.recipe && !hosts_check_applies(&load.job))
-		log_info("'%s' does not use a script, so only the standard host checks are run",
-			 flags->job.recipe);
-	return hosts_check(&loaded, &load, flags->fanout, common);
+	return hosts_check(&loaded, has_job ? &load : NULL, flags->fanout, common);
 }
 
 #define TO(field) offsetof(struct hosts_flags, field)
 
 static const struct flag hosts_flag_table[] = {
 	{ FLAG_HOSTS(TO(job.hosts)) },
-	{ { "recipe", OPT_TEXT, TO(job.recipe), "",
-	    "also check the requirements of this recipe's script" },
+	{ { "recipe", OPT_TEXT, TO(job.recipe), "", "also check this recipe's ports and script" },
 	  "FILE" },
+	{ FLAG_SET(TO(job.set)) },
 	{ FLAG_FANOUT(TO(fanout)) },
 	{ FLAG_JSON },
 	{ { 0 } },

@@ -355,7 +355,7 @@ static int probe_main(const struct flags *common)
 	if (check_flags(flags, &err) < 0 || probe_prepare(&probe, &err) < 0)
 		log_error("%s", err.text);
 	else if (flags->ssh_only)
-		status = hosts_check(&probe.train.hosts, NULL, flags->train.fanout, common);
+		status = hosts_check(&probe.train.hosts, &probe.load, flags->train.fanout, common);
 	else
 		status = flags->train.dry_run ? dry_run(&probe) : probe_measure(&probe);
 	opt_texts_release(&probe.names);

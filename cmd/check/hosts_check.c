@@ -17,14 +17,16 @@
 #include "lib/base/table.h"
 #include "lib/config/words.h"
 #include "lib/hosts/hosts.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/provision/doctor.h"
 #include "lib/provision/provision.h"
 #include "lib/system/file.h"
+#include "lib/system/sock.h"
 #include "lib/system/stop.h"
 #include "lib/system/terminal.h"
 #include "runtime/job/job.h"
 
-enum { MOST_PATHS = 6, SCRIPT_BYTES = 1 << 22 };
+enum { MOST_PATHS = 6, MOST_NAMES = 6, SCRIPT_BYTES = 1 << 22 };
 
 static const char *const level_names[] = {
 	[FINDING_OK] = "ok", [FINDING_WARNING] = "warning", [FINDING_PROBLEM] = "problem"
@@ -107,26 +109,76 @@ static void print_scripts(const struct json *scripts, const struct json *paths)
 	output_table(&table);
 }
 
-/* Skips successful checks with --quiet, and those that the table of scripts shows. */
-static void print_findings(const struct findings *findings, const struct flags *flags)
+static void print_line(enum finding_level level, const char *host, const char *text,
+		       const char *fix, const struct flags *flags)
 {
 	struct style style = terminal_style(STDOUT_FILENO, (enum terminal_color)flags->color);
 	const char *const colors[] = { [FINDING_OK] = style.green,
 				       [FINDING_WARNING] = style.yellow,
 				       [FINDING_PROBLEM] = style.red };
+	char label[16];
+
+	if (flags->quiet && level == FINDING_OK)
+		return;
+	snprintf(label, sizeof(label), "%-7s", level_names[level]);
+	terminal_print_styled(colors[level], label);
+	printf(" %s: %s", host, text);
+	printf(fix ? "; fix: %s\n" : "\n", fix);
+}
+
+/* Prints a host's warnings and problems, or else its summary; with --verbose, every finding.
+ * Returns true if the host has a problem. */
+static bool print_host(const struct findings *findings, const char *host, const struct flags *flags)
+{
+	const char *summary = json_get_text(findings->summaries, host);
+	SCOPED_BUF struct buf peers = { 0 };
+	size_t unreachable = 0;
+	bool has_problem = false;
 
 	for (size_t i = 0; i < findings->count; i++) {
 		const struct finding *finding = &findings->entries[i];
-		char level[16];
 
-		if ((flags->quiet || (json_size(findings->scripts) && !finding->is_note)) &&
-		    finding->level == FINDING_OK)
+		if (strcmp(finding->host, host) != 0)
 			continue;
-		snprintf(level, sizeof(level), "%-7s", level_names[finding->level]);
-		terminal_print_styled(colors[finding->level], level);
-		printf(" %s: %s", finding->host, finding->text);
-		printf(finding->fix ? "; fix: %s\n" : "\n", finding->fix);
+		has_problem |= finding->level == FINDING_PROBLEM;
+		if (finding->unreachable && !flags->verbose) {
+			if (unreachable++ < MOST_NAMES)
+				buf_addf(&peers, "%s '%s'", peers.length ? "," : "cannot reach",
+					 finding->unreachable);
+		} else if (flags->verbose || finding->level != FINDING_OK || finding->is_note) {
+			print_line(finding->level, host, finding->text, finding->fix, flags);
+		}
 	}
+	if (unreachable > MOST_NAMES)
+		buf_addf(&peers, " and %zu more", unreachable - MOST_NAMES);
+	if (unreachable)
+		print_line(FINDING_PROBLEM, host, buf_text(&peers), NULL, flags);
+	if (summary && !has_problem && !flags->verbose && !json_size(findings->scripts))
+		print_line(FINDING_OK, host, summary, NULL, flags);
+	return has_problem;
+}
+
+static void print_findings(const struct findings *findings, const struct hosts *hosts,
+			   const struct routes *routes, const struct flags *flags)
+{
+	size_t failed = 0, relayed = json_size(routes->network.relayed);
+
+	for (size_t i = 0; i < hosts->count; i++)
+		failed += print_host(findings, hosts->entries[i].name, flags);
+	if (relayed)
+		printf("%zu pair%s of hosts would use the slower SSH relay through this machine; "
+		       "fix: " SOCK_CLOSED_ADVICE "\n",
+		       relayed, relayed == 1 ? "" : "s");
+	if (flags->quiet)
+		return;
+	if (hosts->count == 1)
+		printf("the host %s\n", failed ? "has a problem" : "is ready");
+	else if (failed)
+		printf("%zu of %zu hosts %s a problem\n", failed, hosts->count,
+		       failed == 1 ? "has" : "have");
+	else
+		printf("all %zu hosts are ready, and connect to each other directly\n",
+		       hosts->count);
 }
 
 static void hosts_check_print_json(const struct findings *findings)
@@ -144,7 +196,8 @@ static void hosts_check_print_json(const struct findings *findings)
 	output_json(list);
 }
 
-bool hosts_check_applies(const struct job *job)
+/* True if the job has a script or an environment to examine. */
+static bool hosts_check_applies(const struct job *job)
 {
 	return job_kind(job)->runs_python || job_has_environment(job);
 }
@@ -162,6 +215,8 @@ int hosts_check(const struct hosts *hosts, const struct job_load *load, size_t f
 	if (provision_collect(&files, hosts_remote(hosts), &err) < 0 ||
 	    (script && train_environment_preview(&files.environment, load, hosts, &err) < 0))
 		return output_failure(EXIT_FAILED, &err);
+	files.ports = load ? load->job.params.port : NULL;
+	files.routes = routes_new(!load || job_load_is_encrypted(load));
 	status = doctor(hosts, &files, fanout, script, &findings) ? EXIT_FAILED : EXIT_DONE;
 	if (stop_signal())
 		return 128 + stop_signal(); /* an interrupted check proves nothing */
@@ -170,6 +225,6 @@ int hosts_check(const struct hosts *hosts, const struct job_load *load, size_t f
 	if (flags->json)
 		hosts_check_print_json(&findings);
 	else
-		print_findings(&findings, flags);
+		print_findings(&findings, hosts, files.routes, flags);
 	return status;
 }

@@ -2,16 +2,11 @@
 #ifndef DSTRAIN_CMD_CHECK_HOSTS_CHECK_H
 #define DSTRAIN_CMD_CHECK_HOSTS_CHECK_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct flags;
 struct hosts;
-struct job;
 struct job_load;
-
-/* True if the job has a script or an environment, which hosts_check examines. */
-bool hosts_check_applies(const struct job *job);
 
 /* Prints the findings on each host and on their connections; returns the exit status. If `load`
  * (may be NULL) has a script, first prints each host's environment, Python, PyTorch, GPUs and data

@@ -12,6 +12,7 @@
 #include "runtime/agent/cache_agent.h"
 #include "runtime/agent/output_agent.h"
 #include "runtime/agent/owner_watch.h"
+#include "runtime/agent/path_check.h"
 #include "runtime/agent/relay_agent.h"
 
 static const struct service {
@@ -26,7 +27,8 @@ static const struct service {
 	{ "mirror", mirror_agent_main },     /* sends its results */
 	{ "outputs", output_agent_main },    /* sends and restores a program's output files */
 	{ "owner", owner_watch_serve },	     /* waits until the owner has released the host */
-	{ "reach", reach_agent_main },	     /* reports the hardware, and tests connections */
+	{ "paths", path_check_main },	     /* tests connections to other hosts */
+	{ "reach", reach_agent_main },	     /* reports the hardware and software */
 	{ "relay", relay_agent_main },	     /* carries a connection between two ranks */
 	{ "watch", watch_agent_main },	     /* passes requests to a coordinator */
 };

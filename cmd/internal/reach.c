@@ -1,4 +1,4 @@
-/* The service `reach`: reports this host's hardware, and tests its connections to other hosts. */
+/* The service `reach`: reports this host's hardware and software. */
 #define _DEFAULT_SOURCE /* _SC_PHYS_PAGES, _SC_AVPHYS_PAGES */
 #include "cmd/internal/reach.h"
 
@@ -24,8 +24,6 @@
 #include "lib/system/file.h"
 #include "lib/system/library.h"
 #include "lib/system/limit.h"
-#include "runtime/agent/address.h"
-#include "runtime/agent/path_check.h"
 #include "runtime/agent/service.h"
 #include "runtime/gpu/device.h"
 #include "runtime/gpu/gpu_library.h"
@@ -157,8 +155,9 @@ static struct json *reach_gpus(const struct json *request)
 	return reply;
 }
 
-static void add_facts(struct json *facts)
+static struct json *describe_host(void)
 {
+	struct json *facts = json_object_new();
 	struct utsname system;
 	struct statvfs disk;
 	SCOPED_FREE char *cache = cache_path("data", "", IGNORE_ERROR);
@@ -176,26 +175,8 @@ static void add_facts(struct json *facts)
 		json_add_count(facts, "disk_bytes", (uint64_t)disk.f_bavail * disk.f_frsize);
 	if (statvfs("/dev/shm", &disk) == 0)
 		json_add_count(facts, "shared_bytes", (uint64_t)disk.f_blocks * disk.f_frsize);
-}
-
-/* The socket stays open until the process ends. */
-static int listen_as(const struct json *wanted, struct json *facts, struct error *err)
-{
-	SCOPED_FREE char *reached = address_reached_by();
-	struct address_hints hints = { .data_addr = json_get_text(wanted, "data_addr"),
-				       .network = json_get_text(wanted, "network"),
-				       .reached_by = reached,
-				       .loopback_allowed =
-					       json_get_bool(wanted, "loopback_allowed", false),
-				       .dialled = json_get_text(wanted, "dialled"),
-				       .towards = json_get_text(wanted, "towards") };
-	SCOPED_FREE char *address = address_pick(&hints, err);
-
-	if (!address ||
-	    path_check_listen(address, json_get_text_or(wanted, "ports", "0"), facts, err) < 0)
-		return -1;
-	json_add_text(facts, "public_address", address_public(&hints, address));
-	return 0;
+	json_add_real(facts, "wall_s", clock_wall());
+	return facts;
 }
 
 /* Prints one line, the last one, whatever PyTorch may print before. */
@@ -263,39 +244,13 @@ static struct json *describe_script(const struct json *request)
 	return answer;
 }
 
-static struct json *describe_host(const struct json *hints)
-{
-	struct json *facts = json_object_new();
-	struct error err = { "" };
-
-	add_facts(facts);
-	if (!json_get_text(hints, "network") || !json_get_text(hints, "data_addr"))
-		json_add_text(facts, "problem", "internal error: invalid host check request");
-	else if (listen_as(hints, facts, &err) < 0)
-		json_add_text(facts, "problem", err.text);
-	if (err.kind == ERROR_LOOPBACK)
-		json_add_bool(facts, "has_remedy", true);
-	json_add_real(facts, "wall_s", clock_wall());
-	return facts;
-}
-
-static struct json *test_paths(const struct json *targets)
-{
-	struct json *reply = json_object_new();
-
-	json_add(reply, "results", path_check_dial(targets));
-	return reply;
-}
-
 static struct json *reply_to(const struct json *request)
 {
-	if (json_get(request, "targets"))
-		return test_paths(json_get(request, "targets"));
 	if (json_get(request, "slots"))
 		return reach_gpus(request);
 	if (json_text(json_at(json_get(request, "python"), 0)))
 		return describe_script(request);
-	return describe_host(request);
+	return describe_host();
 }
 
 int reach_agent_main(void)

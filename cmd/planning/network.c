@@ -32,18 +32,20 @@ static const struct {
 	[NETWORK_LAST_RATES] = { LINKS_CACHE_LIFETIME_S, LINKS_BRIEF },
 };
 
-double network_cached(struct links *out, const struct hosts *hosts, enum network_need need)
+double network_cached(struct links *out, const struct hosts *hosts, const struct routes *routes,
+		      enum network_need need)
 {
-	double age_s = links_cache_load(out, hosts, FRESH_S, LINKS_PROBED);
+	double age_s = links_cache_load(out, hosts, routes, FRESH_S, LINKS_PROBED);
 
 	if (age_s >= 0 || need == NETWORK_FRESH_PROBE)
 		return age_s;
-	return links_cache_load(out, hosts, policies[need].max_age_s, policies[need].least);
+	return links_cache_load(out, hosts, routes, policies[need].max_age_s, policies[need].least);
 }
 
-void network_remember(const struct links *links, const struct hosts *hosts, bool is_brief)
+void network_remember(const struct links *links, const struct hosts *hosts,
+		      const struct routes *routes, bool is_brief)
 {
-	links_cache_store(links, hosts, is_brief ? LINKS_BRIEF : LINKS_PROBED);
+	links_cache_store(links, hosts, routes, is_brief ? LINKS_BRIEF : LINKS_PROBED);
 }
 
 bool network_is_file(const char *links)
@@ -255,7 +257,7 @@ static int read_probed(struct links *out, const struct hosts *hosts, struct erro
 	double age_s = -1;
 
 	if (hosts->count > 1)
-		age_s = network_cached(out, hosts, NETWORK_LAST_PROBE);
+		age_s = network_cached(out, hosts, NULL, NETWORK_LAST_PROBE);
 	if (age_s < 0)
 		return error_set(err, "no network given; measure it with `dstrain probe --save "
 				      "links.json`, and plan with --links links.json");
@@ -319,7 +321,7 @@ int network_find_rates(struct links *links, const struct network_env *env, enum 
 	int status = network_given(&all, env, err);
 
 	if (strcmp(job->plan.links, "auto") == 0 && !job->params.emulate)
-		*age_s = network_cached(&all, env->hosts, need);
+		*age_s = network_cached(&all, env->hosts, env->routes, need);
 	if (status == 0 && all.hosts && network_take_rates(links, &all, err) < 0)
 		status = error_prefix(err, "%s", job->plan.links);
 	network_drop_times(links, job);

@@ -14,6 +14,7 @@ struct job;
 struct job_flags;
 struct links;
 struct rank_plan;
+struct routes;
 
 /* The hosts of a run. All ranks of an emulated network are slots of this machine, and have the
  * emulated hosts instead. All pointers are borrowed. */
@@ -21,6 +22,7 @@ struct network_env {
 	const struct job *job;
 	const struct hosts *hosts;
 	const struct opt_texts *only; /* as for emulator_network */
+	const struct routes *routes;  /* cached links must match them; may be NULL */
 };
 
 enum network_source { NETWORK_NONE, NETWORK_FILE, NETWORK_PROBE };
@@ -35,9 +37,11 @@ enum network_need {
 
 /* Loads the links of `hosts` from a fresh probe, or else from the latest measurement that meets the
  * need. Returns its age in seconds, or -1 if there is none. */
-double network_cached(struct links *out, const struct hosts *hosts, enum network_need need);
+double network_cached(struct links *out, const struct hosts *hosts, const struct routes *routes,
+		      enum network_need need);
 /* Caches links that were just measured on a real network. */
-void network_remember(const struct links *links, const struct hosts *hosts, bool is_brief);
+void network_remember(const struct links *links, const struct hosts *hosts,
+		      const struct routes *routes, bool is_brief);
 
 bool network_is_file(const char *links); /* given the value of plan.links */
 /* `wanted`: the job has a use for links that the user has not named. */

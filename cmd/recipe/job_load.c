@@ -572,3 +572,11 @@ int job_load_fits(const struct job_load *load, size_t ranks, struct error *err)
 		return -1;
 	return fault_check(&load->job.fault, ranks, err);
 }
+
+bool job_load_is_encrypted(const struct job_load *load)
+{
+	bool encrypts = false;
+
+	opt_bool(recipe_value(&load->resolved, "transport.encrypt", "no"), &encrypts, IGNORE_ERROR);
+	return encrypts && !job_launches(&load->job) && !job_uses_nccl(&load->job);
+}

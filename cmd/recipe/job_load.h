@@ -35,4 +35,8 @@ void job_load_set(struct job_load *load, const char *key, const char *value);
 /* Checks that `ranks` ranks can train the recipe. */
 int job_load_fits(const struct job_load *load, size_t ranks, struct error *err);
 
+/* True if all traffic between the job's ranks is encrypted. A launched program's is not known to
+ * be. */
+bool job_load_is_encrypted(const struct job_load *load);
+
 #endif

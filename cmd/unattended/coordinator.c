@@ -30,6 +30,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/provision/outputs/outputs.h"
 #include "lib/provision/upload/upload_agent.h"
 #include "lib/provision/upload/upload_sources.h"
@@ -330,6 +331,7 @@ static void take_files(struct coordinator *coordinator)
 						 .count = 1,
 						 .ports = train->load->job.params.port,
 						 .sources = upload_sources_new(),
+						 .routes = routes_new(false),
 						 .open = keepers_open,
 						 .open_arg = coordinator->keepers };
 	snprintf(train->files.workdir.id, WORKDIR_ID, "%s",

@@ -266,6 +266,7 @@ int handover_join(const struct handover_join *join, const struct host *host, str
 	if (host->local)
 		return error_set(err, "this machine cannot train in an unattended run");
 	files.sources = upload_sources_new();
+	files.routes = NULL;
 	provision_hosts(&one, &(struct hosts){ &copy, .count = 1 }, &files, 1, &status, err);
 	upload_sources_free(files.sources);
 	if (status < 0)

@@ -268,7 +268,7 @@ static void plan_add_host(struct control_plan *plan, const struct provision_file
 	const struct host *host = sessions->entries[index].host;
 
 	plan->ports = host->ports;
-	plan->network = text_or_empty(host->network);
+	plan->network = text_or_empty(host_session_network(&sessions->entries[index]));
 	plan->data_addr = text_or_empty(host->data_addr);
 	plan->dialled = text_or_empty(addresses_dialled(sessions, index));
 	plan->towards = text_or_empty(addresses_towards(sessions, index));
@@ -299,7 +299,8 @@ static void plan_of(void *arg, size_t i, struct control_plan *plan)
 	plan->patience_s = host->patience_s;
 	plan_add_host(plan, start->launch->files, &start->sessions, index);
 	free(start->relayed);
-	plan->relayed = start->relayed = relays_used(&start->sessions, index);
+	plan->relayed = start->relayed =
+		relays_used(start->launch->files->routes, &start->sessions, index);
 	if (++start->told == start->channel_count) /* all workers have their plan */
 		memory_wipe(start->plan.key, sizeof(start->plan.key));
 }
@@ -331,7 +332,8 @@ static int open_relay(void *arg, const struct channel *from, const struct channe
 		      struct error *err)
 {
 	struct start *start = arg;
-	const struct relay_request request = { .from = session_of(start, from),
+	const struct relay_request request = { .routes = start->launch->files->routes,
+					       .from = session_of(start, from),
 					       .to = session_of(start, to),
 					       .address = address,
 					       .via = start->launch->coordinator,

@@ -17,13 +17,14 @@
 #include "lib/hosts/hosts.h"
 #include "lib/provision/agents.h"
 #include "lib/provision/connection/host_session.h"
+#include "lib/provision/connection/routes.h"
+#include "lib/provision/upload/provision_files.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/sock.h"
 #include "lib/system/stop.h"
 
 #define REPLY_S	      10.0   /* time limit for an agent's first reply */
-#define PATHS_S	      20.0   /* the same for a test of paths */
 #define PYTHON_S      180.0  /* the same for Python, which may load PyTorch from a slow disk */
 #define GPUS_S	      3600.0 /* the same for all GPUs; each test has a shorter limit on its host */
 #define OLDEST_PYTHON "3.9"  /* that the module dstrain works with, like the next */
@@ -32,32 +33,24 @@
 #define DISK_BYTES    1e9
 #define SHARED_BYTES  128e6 /* room for the messages of a few ranks */
 
-enum { PEERS_AT_ONCE = 32 }; /* that each host dials */
-
 /* A host under examination. */
 struct checked {
 	const struct host *host;
-	struct agent *agent; /* NULL: it has not started */
-	struct json *facts;  /* its first reply; NULL: the check could not run */
-};
-
-/* The result of dialling one host from another. */
-struct path {
-	const char *address; /* borrowed from the facts; NULL: not tested */
-	char *problem;	     /* NULL: none */
-	bool black_hole;     /* only full-size packets are lost */
-	double seconds;	     /* to connect */
+	struct agent *agent;	     /* NULL: it has not started */
+	struct json *facts;	     /* its first reply; NULL: the check could not run */
+	const struct json *listener; /* from the routes; may be NULL */
 };
 
 struct checks {
 	const struct host_sessions *sessions;
-	struct path *paths;    /* [count * count], from * count + to */
+	const struct routes *routes;
 	struct checked *hosts; /* [count] */
 	size_t count;
 	struct findings *out;
 };
 
-static void __attribute__((format(printf, 5, 6)))
+/* The result is valid until the next call. */
+__attribute__((format(printf, 5, 6))) static struct finding *
 doctor_add(struct checks *checks, const struct host *host, enum finding_level level,
 	   const char *fix, const char *format, ...)
 {
@@ -77,6 +70,7 @@ doctor_add(struct checks *checks, const struct host *host, enum finding_level le
 						       .host = host->name,
 						       .text = xstrdup(text),
 						       .fix = fix ? xstrdup(fix) : NULL };
+	return &out->entries[out->count - 1];
 }
 
 /* NULL if the agent has exited or is late. Caller frees. */
@@ -141,156 +135,93 @@ static void judge_facts(struct checks *checks, const struct checked *checked, do
 
 static void examine(struct checks *checks, struct checked *checked)
 {
-	const char *problem;
+	SCOPED_JSON struct json *request = json_object_new();
+	const char *problem = json_get_text(checked->listener, "problem");
 
+	agent_send(checked->agent, request);
 	checked->facts = receive(checked, REPLY_S);
 	if (!checked->facts) {
 		report_start_failure(checks, checked);
 		return;
 	}
 	judge_facts(checks, checked, clock_wall());
-	problem = json_get_text(checked->facts, "problem");
-	if (problem)
-		doctor_add(
-			checks, checked->host, FINDING_PROBLEM,
-			json_get_bool(checked->facts, "has_remedy", false)
-				? NULL
-				: "set `network:` or `data_addr:` for this host in the hosts file",
-			"%s", problem);
-}
-
-/* Sends a host hints on its own address. */
-static void report_host(const struct checks *checks, size_t i)
-{
-	struct checked *checked = &checks->hosts[i];
-	SCOPED_JSON struct json *line = json_object_new();
-
-	json_add_text(line, "network", checked->host->network ? checked->host->network : "");
-	json_add_text(line, "data_addr", checked->host->data_addr ? checked->host->data_addr : "");
-	json_add_text(line, "ports", host_ports(checked->host, "0"));
-	json_add_text(line, "dialled", addresses_dialled(checks->sessions, i));
-	json_add_text(line, "towards", addresses_towards(checks->sessions, i));
-	json_add_bool(line, "loopback_allowed", checks->count == 1);
-	agent_send(checked->agent, line);
-}
-
-/* Lists a host's addresses in the order of preference; returns their number. */
-static size_t addresses_of(const struct checked *checked, const char *out[2])
-{
-	out[0] = json_get_text(checked->facts, "address");
-	out[1] = out[0] ? json_get_text(checked->facts, "public_address") : NULL;
-	return !out[0] ? 0 : out[1] && out[1][0] ? 2 : 1;
-}
-
-/* Asks host i to dial the hosts from `first` to before `end` places after it. */
-static void ask_paths(const struct checks *checks, size_t i, size_t first, size_t end)
-{
-	SCOPED_JSON struct json *line = json_object_new();
-	struct json *targets = json_add_array(line, "targets");
-
-	for (size_t step = first; step < end; step++) {
-		const struct checked *to = &checks->hosts[(i + step) % checks->count];
-		uint16_t port = (uint16_t)json_get_count(to->facts, "port", 0);
-		const char *addresses[2];
-
-		for (size_t k = 0; k < addresses_of(to, addresses); k++) {
-			struct json *target = json_add_object(targets, NULL);
-
-			json_add_text(target, "address", addresses[k]);
-			json_add_count(target, "port",
-				       k ? host_public(to->host, "", port).port : port);
-			json_add_text(target, "token", json_get_text(to->facts, "token"));
-		}
-	}
-	agent_send(checks->hosts[i].agent, line);
-}
-
-/* Keeps the first address that works, or else an MTU black hole, or else the last failure. */
-static void note_path(struct path *path, const char *address, const struct json *result)
-{
-	const char *problem = result ? json_get_text(result, "problem") : "no response";
-
-	if (path->address && (!path->problem || (path->black_hole && problem)))
-		return;
-	free(path->problem);
-	*path = (struct path){ .address = address,
-			       .problem = problem ? xstrdup(problem) : NULL,
-			       .black_hole = result && json_get_count(result, "mtu", 0) > 0,
-			       .seconds = json_get_real(result, "seconds", 0) };
-}
-
-static void read_paths(const struct checks *checks, size_t i, size_t first, size_t end)
-{
-	SCOPED_JSON struct json *reply = receive(&checks->hosts[i], PATHS_S);
-	const struct json *results = json_get(reply, "results");
-	size_t next = 0;
-
-	for (size_t step = first; step < end; step++) {
-		size_t to = (i + step) % checks->count;
-		const char *addresses[2];
-
-		for (size_t k = 0; k < addresses_of(&checks->hosts[to], addresses); k++, next++)
-			note_path(&checks->paths[i * checks->count + to], addresses[k],
-				  json_at(results, next));
-	}
+	if (!checked->listener)
+		doctor_add(checks, checked->host, FINDING_PROBLEM, NULL,
+			   "no response to the test of its connections");
+	else if (problem)
+		doctor_add(checks, checked->host, FINDING_PROBLEM,
+			   json_get_bool(checked->listener, "has_remedy", false)
+				   ? NULL
+				   : "set `network:`, `data_addr:` or `ports:` for this host in "
+				     "the hosts file",
+			   "%s", problem);
 }
 
 /* A run needs only one of the two directions, and uses the relay without any. */
-static void judge_path(struct checks *checks, size_t i, size_t k)
+static void judge_path(struct checks *checks, const struct host *from, const char *to)
 {
-	const struct path *path = &checks->paths[i * checks->count + k];
-	const struct path *back = &checks->paths[k * checks->count + i];
-	const struct host *from = checks->hosts[i].host;
-	const char *to = checks->hosts[k].host->name;
+	const struct json *path = routes_path(checks->routes, from->name, to);
+	const struct json *back = routes_path(checks->routes, to, from->name);
+	const char *address = json_get_text(path, "address");
+	const char *problem = json_get_text(path, "problem");
 
-	if (!path->problem)
+	if (!path)
+		doctor_add(checks, from, FINDING_PROBLEM, NULL,
+			   "no response to the test of its connection to '%s'", to);
+	else if (!problem)
 		doctor_add(checks, from, FINDING_OK, NULL, "reaches '%s' at %s in %.1f ms", to,
-			   path->address, 1e3 * path->seconds);
-	else if (path->black_hole)
+			   address, 1e3 * json_get_real(path, "seconds", 0));
+	else if (json_get(path, "mtu"))
 		doctor_add(checks, from, FINDING_PROBLEM, SOCK_MTU_ADVICE,
-			   "connection to '%s' at %s: %s", to, path->address, path->problem);
-	else if (back->address && !back->problem)
+			   "connection to '%s' at %s: %s", to, address, problem);
+	else if (back && !json_get(back, "problem"))
 		doctor_add(checks, from, FINDING_OK, NULL,
 			   "accepts connections from '%s', which blocks incoming connections at %s",
-			   to, path->address);
+			   to, address);
 	else
 		doctor_add(checks, from, FINDING_PROBLEM, SOCK_CLOSED_ADVICE,
 			   "cannot reach '%s' at %s: %s; runs will use the slower SSH relay "
 			   "through this machine",
-			   to, path->address, path->problem);
+			   to, address, problem)
+			->unreachable = to;
 }
 
 static void examine_paths(struct checks *checks)
 {
-	size_t count = checks->count;
+	const struct checked *end = checks->hosts + checks->count;
 
-	checks->paths = xcalloc(count * count, sizeof(*checks->paths));
-	for (size_t first = 1; first < count && !stop_signal(); first += PEERS_AT_ONCE) {
-		size_t end = numbers_min(first + PEERS_AT_ONCE, count);
+	for (const struct checked *from = checks->hosts; from < end; from++)
+		for (const struct checked *to = checks->hosts; to < end; to++)
+			if (from != to && json_get(from->listener, "token") &&
+			    json_get(to->listener, "token"))
+				judge_path(checks, from->host, to->host->name);
+}
 
-		for (size_t i = 0; i < count; i++)
-			if (checks->hosts[i].facts)
-				ask_paths(checks, i, first, end);
-		for (size_t i = 0; i < count && !stop_signal(); i++)
-			if (checks->hosts[i].facts)
-				read_paths(checks, i, first, end);
-	}
-	for (size_t i = 0; i < count * count; i++)
-		if (checks->paths[i].address)
-			judge_path(checks, i / count, i % count);
-	for (size_t i = 0; i < count * count; i++)
-		free(checks->paths[i].problem);
-	free(checks->paths);
+static void summarise(struct checks *checks, const struct checked *checked)
+{
+	const struct json *facts = checked->facts;
+	const char *interface = json_get_text(checked->listener, "interface");
+	unsigned long long gpus = json_get_count(facts, "gpus", 0);
+	SCOPED_BUF struct buf line = { 0 };
+
+	buf_addf(&line, "%s, %llu cores, %s memory", json_get_text(facts, "machine"),
+		 json_get_count(facts, "cores", 0),
+		 units_show_bytes(json_get_real(facts, "memory_bytes", 0)).text);
+	if (gpus)
+		buf_addf(&line, ", %llu GPU%s", gpus, gpus == 1 ? "" : "s");
+	if (interface && checks->count > 1)
+		buf_addf(&line, ", %s on %s", json_get_text(checked->listener, "address"),
+			 interface);
+	json_add_text(checks->out->summaries, checked->host->name, buf_text(&line));
 }
 
 /* Hosts behind different NAT routers may have the same private address, so the public one counts
  * where there is one. */
 static const char *outer_address(const struct checked *checked)
 {
-	const char *addresses[2];
-	size_t count = addresses_of(checked, addresses);
+	const char *public = json_get_text_or(checked->listener, "public_address", "");
 
-	return count ? addresses[count - 1] : NULL;
+	return public[0] ? public : json_get_text(checked->listener, "address");
 }
 
 static bool is_other_machine(const struct checked *a, const struct checked *b)
@@ -304,7 +235,7 @@ static void judge_address(struct checks *checks, size_t i)
 {
 	const struct checked *checked = &checks->hosts[i];
 	/* Containers on one machine share its address, and differ in their ports. */
-	const char *address = checked->host->ports ? NULL : outer_address(checked);
+	const char *address = checked->host->public_ports ? NULL : outer_address(checked);
 
 	for (size_t k = 0; address && k < i; k++) {
 		const char *other = outer_address(&checks->hosts[k]);
@@ -359,12 +290,15 @@ static void examine_all(struct checks *checks)
 	for (size_t i = 0; i < checks->count && !stop_signal(); i++) {
 		if (!checks->hosts[i].agent)
 			continue;
-		report_host(checks, i);
 		examine(checks, &checks->hosts[i]);
 		judge_address(checks, i);
 	}
 	examine_gpus(checks);
 	examine_paths(checks);
+	checks->out->summaries = json_object_new();
+	for (size_t i = 0; i < checks->count; i++)
+		if (checks->hosts[i].facts)
+			summarise(checks, &checks->hosts[i]);
 }
 
 /* Compares the first two numbers of versions such as "2.15.0+cu130". */
@@ -442,8 +376,8 @@ static bool examine_environment(struct checks *checks, size_t i)
 	if (!environment)
 		return true;
 	doctor_add(checks, checks->hosts[i].host, FINDING_OK, NULL, "%s",
-		   json_get_text(environment, "summary"));
-	checks->out->entries[checks->out->count - 1].is_note = true;
+		   json_get_text(environment, "summary"))
+		->is_note = true;
 	return json_get(environment, "variables");
 }
 
@@ -482,14 +416,19 @@ size_t doctor(const struct hosts *hosts, const struct provision_files *files, si
 	      const struct json *script, struct findings *out)
 {
 	struct agents agents = { .hosts = hosts, .service = "reach", .width = width };
-	struct checks checks = { .sessions = &agents.sessions, .count = hosts->count, .out = out };
+	struct checks checks = { .sessions = &agents.sessions,
+				 .routes = files->routes,
+				 .count = hosts->count,
+				 .out = out };
 	size_t problems = 0;
 
 	checks.hosts = xcalloc(hosts->count, sizeof(*checks.hosts));
+	files->routes->is_thorough = true;
 	agents_open(&agents, files);
-	addresses_resolve(&agents.sessions, width);
 	for (size_t i = 0; i < hosts->count; i++) {
 		checks.hosts[i].host = &hosts->entries[i];
+		checks.hosts[i].listener =
+			json_get(files->routes->network.listeners, hosts->entries[i].name);
 		if (agents.status[i] == 0)
 			checks.hosts[i].agent = &agents.entries[i];
 		else
@@ -515,6 +454,7 @@ void findings_release(struct findings *findings)
 		free(findings->entries[i].fix);
 	}
 	free(findings->entries);
+	json_free(findings->summaries);
 	json_free(findings->scripts);
 	*findings = (struct findings){ 0 };
 }

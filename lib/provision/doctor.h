@@ -16,22 +16,23 @@ struct finding {
 	enum finding_level level;
 	const char *host; /* borrowed from the hosts */
 	char *text;
-	char *fix;    /* a command or a setting to change; may be NULL */
-	bool is_note; /* not a problem; omitted from the table of scripts */
+	char *fix;		 /* a command or a setting to change; may be NULL */
+	bool is_note;		 /* not a problem; omitted from the table of scripts */
+	const char *unreachable; /* the host for which it needs the relay; borrowed, or NULL */
 };
 
 struct findings {
 	struct finding *entries;
 	size_t count;
+	struct json *summaries; /* host name to a line on its hardware and address */
 	/* For each host whose Python works: `host`, `python`, `torch`, `gpus`, `gpu`, and `paths`,
 	 * an array of booleans. NULL if the recipe has no script. */
 	struct json *scripts;
 };
 
 /*
- * Connects to every host, uploads dstrain, and runs the service `reach`, which connects all pairs
- * of hosts at the addresses that a run would use, with full-size packets. Blocks up to 10 s per 32
- * hosts if pairs cannot connect. A signal (stop.h) interrupts the check. Returns the number of
+ * Connects to every host, uploads dstrain, finds the routes between all pairs as a run would, and
+ * runs the service `reach`. A signal (stop.h) interrupts the check. Returns the number of
  * problems. Call it from the main thread.
  *
  * `script` (may be NULL) is an object with `python`, the words that start the default interpreter,

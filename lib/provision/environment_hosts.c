@@ -101,7 +101,9 @@ static void send_files(const struct upload *all, const struct json *uploads, int
 	for (size_t i = 0; i < all->count; i++)
 		if (status[i] == 0)
 			all->sessions[i].lacks_data = all->sessions[i].ssh && files.count > 1;
+	files.routes = all->files->routes;
 	upload_data(&upload);
+	files.routes = NULL; /* borrowed */
 	provision_files_release(&files);
 }
 

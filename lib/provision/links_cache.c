@@ -20,6 +20,7 @@
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
 #include "lib/links/segment_index.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/ssh/ssh_known.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
@@ -62,6 +63,8 @@ static char *host_identity(const struct host *host)
 	buf_addf(&text, "%d", host->port);
 	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
 		buf_addf(&text, "\n%s", parts[i] ? parts[i] : "");
+	if (host->ports && !host->public_ports)
+		buf_addf(&text, "\n%s", host->ports);
 	return machine ? short_digest(&text) : NULL;
 }
 
@@ -135,7 +138,8 @@ static void remove_old_entries(const char *dir)
 	}
 }
 
-static void write_entry(const struct links *links, const char *dir, enum links_quality quality)
+static void write_entry(const struct links *links, const char *dir, const char *network,
+			enum links_quality quality)
 {
 	SCOPED_JSON struct json *json = links_json(links);
 	SCOPED_BUF struct buf names = { 0 }, text = { 0 };
@@ -143,10 +147,11 @@ static void write_entry(const struct links *links, const char *dir, enum links_q
 
 	for (size_t i = 0; i < links->hosts; i++)
 		buf_addf(&names, "%s\n", links->names[i]);
-	buf_addf(&names, "%d", (int)quality);
+	buf_addf(&names, "%d%s", (int)quality, network);
 	name = short_digest(&names);
 	path = path_join(dir, name);
 	json_add_count(json, "format", FORMAT);
+	json_add_text(json, "network", network);
 	json_add_count(json, "quality", quality);
 	json_print(json, 0, &text);
 	if (text.length <= ENTRY_BYTES && dir_make(dir, IGNORE_ERROR) == 0 &&
@@ -155,7 +160,7 @@ static void write_entry(const struct links *links, const char *dir, enum links_q
 }
 
 void links_cache_store(const struct links *links, const struct hosts *hosts,
-		       enum links_quality quality)
+		       const struct routes *routes, enum links_quality quality)
 {
 	SCOPED_FREE char *dir = cache_path("links", "", IGNORE_ERROR);
 	SCOPED(links_release) struct links copy = { 0 };
@@ -176,21 +181,31 @@ void links_cache_store(const struct links *links, const struct hosts *hosts,
 		}
 	}
 	if (dir && renamed == links->hosts && is_usable(&copy))
-		write_entry(&copy, dir, quality);
+		write_entry(&copy, dir, routes_network(routes), quality);
 }
 
-static bool read_entry(struct links *out, const char *path, const struct opt_texts *identities,
-		       enum links_quality least)
+/* The measurement that a caller wants. */
+struct links_query {
+	const struct hosts *hosts;
+	const struct opt_texts *identities;
+	const struct routes *routes;
+	enum links_quality least;
+};
+
+static bool read_entry(struct links *out, const char *path, const struct links_query *query)
 {
 	SCOPED_JSON struct json *json = file_read_json(path, ENTRY_BYTES);
 	struct links all = { 0 }, selected = { 0 };
 	bool found = json_get_count(json, "format", 0) == FORMAT &&
-		     json_get_count(json, "quality", LINKS_BRIEF) >= least &&
+		     json_get_count(json, "quality", LINKS_BRIEF) >= query->least &&
 		     links_from_json(&all, json, IGNORE_ERROR) == 0 &&
-		     links_select(&selected, &all, (const char *const *)identities->values,
-				  identities->count, IGNORE_ERROR) == 0 &&
+		     links_select(&selected, &all, (const char *const *)query->identities->values,
+				  query->identities->count, IGNORE_ERROR) == 0 &&
 		     is_usable(&selected);
 
+	for (size_t i = 0; found && i < selected.hosts; i++)
+		rename_host(&selected, i, query->hosts->entries[i].name);
+	found = found && routes_match(query->routes, &selected, json_get_text(json, "network"));
 	if (found)
 		*out = selected;
 	else
@@ -211,23 +226,21 @@ static bool identify_hosts(struct opt_texts *identities, const struct hosts *hos
 	return true;
 }
 
-double links_cache_load(struct links *out, const struct hosts *hosts, double max_age_s,
-			enum links_quality least)
+double links_cache_load(struct links *out, const struct hosts *hosts, const struct routes *routes,
+			double max_age_s, enum links_quality least)
 {
 	SCOPED_FREE char *dir = cache_path("links", "", IGNORE_ERROR);
 	SCOPED(opt_texts_release) struct opt_texts identities = { 0 };
 	size_t count;
 	SCOPED_FREE struct cached *entries = list_entries(dir, &count);
+	const struct links_query query = { hosts, &identities, routes, least };
 	double age_s = -1;
 
 	for (size_t i = 0; i < count; i++) {
 		if (age_s < 0 && entries[i].age_s <= max_age_s &&
-		    identify_hosts(&identities, hosts) &&
-		    read_entry(out, entries[i].path, &identities, least))
+		    identify_hosts(&identities, hosts) && read_entry(out, entries[i].path, &query))
 			age_s = entries[i].age_s;
 		free(entries[i].path);
 	}
-	for (size_t i = 0; age_s >= 0 && i < hosts->count; i++)
-		rename_host(out, i, hosts->entries[i].name);
 	return age_s;
 }

@@ -8,6 +8,7 @@
 
 struct hosts;
 struct links;
+struct routes;
 
 #define LINKS_CACHE_LIFETIME_S (7 * 24 * 3600.0)
 
@@ -18,10 +19,11 @@ enum links_quality { LINKS_BRIEF, LINKS_PROBED };
  * unless they have several hosts, all named in `hosts` and identified, and are complete.
  */
 void links_cache_store(const struct links *links, const struct hosts *hosts,
-		       enum links_quality quality);
+		       const struct routes *routes, enum links_quality quality);
 /* Loads the links of `hosts`, in their order, from the latest measurement of
- * them all. Returns its age in seconds, or -1 if none is recent and good enough. */
-double links_cache_load(struct links *out, const struct hosts *hosts, double max_age_s,
-			enum links_quality least);
+ * them all over the same `routes` (NULL: any). Returns its age in seconds, or -1 if none is recent
+ * and good enough. */
+double links_cache_load(struct links *out, const struct hosts *hosts, const struct routes *routes,
+			double max_age_s, enum links_quality least);
 
 #endif

@@ -12,6 +12,7 @@
 #include "lib/hosts/hosts.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/connection/host_session.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/provision/environment_hosts.h"
 #include "lib/provision/upload/provision_program.h"
 #include "lib/provision/upload/upload.h"
@@ -23,9 +24,7 @@
 #include "lib/system/log.h"
 #include "lib/system/stop.h"
 
-/* A host's shell waits SSH_INPUT_S for its input. It gets a command only during the first FRESH_S,
- * so that it does not exit while the command is on its way. */
-enum { QUERY_S = 30, REMOVE_S = 10, FRESH_S = 10 };
+enum { QUERY_S = 30, REMOVE_S = 10 };
 enum { NAMES_BYTES = 32 << 10 }; /* in the arguments of one command */
 
 static const char marker[] = "dstrain-cache", ready[] = "ready";
@@ -108,10 +107,10 @@ static void write_query(const struct host *host, const struct provision_files *f
 		 "true || echo lacks data\n"
 		 "[ \"$dstrain_p\" ] || { echo end; exit 0; }\n"
 		 "echo %s\n"
-		 "eval \"$($dstrain_w /bin/sh -c 'IFS= read -r c && printf %%s \"$c\"')\"\n"
+		 "%s\n"
 		 "exit\n"
 		 "}\n",
-		 ready);
+		 ready, SHELL_AWAIT_COMMAND);
 }
 
 static int check_directory(const struct host *host, const char *path, struct error *err)
@@ -211,7 +210,7 @@ static int provision_query(struct host_session *session, const struct provision_
 				       .running = &session->shell };
 
 	write_query(session->host, files, &script);
-	session->shell_until = clock_now() + FRESH_S;
+	session->shell_until = clock_now() + SHELL_FRESH_S;
 	command.input = &script;
 	if (ssh_run(session->ssh, &command, &reply, err) < 0)
 		return -1;
@@ -358,6 +357,8 @@ size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
 	out->refused = is_refused(out, &upload);
 	if (!out->refused && !out->joins)
 		upload_program(&upload);
+	if (!out->refused && !out->joins && files->routes)
+		routes_find(files->routes, out, status, files->ports, width);
 	if (!out->refused && !out->binary_only)
 		provide_data(&upload, out->joins);
 	else if (begins)

@@ -22,9 +22,10 @@ int provision_add_directory(struct provision_files *files, const char *path, con
 			    const struct code_snapshot *code, struct error *err);
 
 /*
- * Connects to all hosts, uploads missing `files` and builds their environment, `width` hosts in
- * parallel, and logs progress. Completes entries that the caller has prefilled with a session or
- * just a host. Returns the number of failed hosts, for which status is -1 and the error is set.
+ * Connects to all hosts, finds their routes, uploads missing `files` and builds their environment,
+ * `width` hosts in parallel, and logs progress. Completes entries that the caller has prefilled
+ * with a session or just a host. Returns the number of failed hosts, for which status is -1 and the
+ * error is set.
  */
 size_t provision_hosts(struct host_sessions *out, const struct hosts *hosts,
 		       const struct provision_files *files, size_t width, int *status,

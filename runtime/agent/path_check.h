@@ -1,21 +1,23 @@
-/* Tests the paths between hosts for `dstrain hosts check`: that a connection reaches the right
- * host, and that full-size packets pass in both directions. */
+/*
+ * The service `paths`, for routes_find. It tests that a connection reaches the right host, that
+ * full-size packets pass in both directions, and how fast they do.
+ *
+ * A request with the members of struct address_hints, `ports` and the number of `hosts` opens a
+ * listener. The reply has a `problem`, or `address`, `public_address`, `port`, `interface`, the
+ * `interfaces` of address_list, and two random strings: a peer must present the `password`, and
+ * then receives the `token`.
+ *
+ * A request with this host's `id`, `timeout_s` and `targets` dials all those at once. Each has an
+ * `id`, `address`, `port`, `password` and `token`. Unless the request `is_thorough`, a dial ends
+ * once the two hosts have any other connection. The reply has `results`, each with the `seconds` to
+ * connect, `bytes_per_s` if the request `measures`, or a `problem`, with `mtu` if only full-size
+ * packets were lost.
+ *
+ * An empty line ends the service.
+ */
 #ifndef DSTRAIN_RUNTIME_AGENT_PATH_CHECK_H
 #define DSTRAIN_RUNTIME_AGENT_PATH_CHECK_H
 
-struct error;
-struct json;
-
-/* Listens on one of the `ports` of `address` until the process ends. Adds `address`, `port` and
- * `token` to `facts`. */
-int path_check_listen(const char *address, const char *ports, struct json *facts,
-		      struct error *err);
-
-/*
- * Dials all `targets` at once, objects with the three members above; blocks for up to 10 s. Returns
- * an array with an object for each: `seconds` to connect, or `problem`, with `mtu` if only
- * full-size packets were lost. Caller frees.
- */
-struct json *path_check_dial(const struct json *targets);
+int path_check_main(void);
 
 #endif

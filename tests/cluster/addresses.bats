@@ -81,7 +81,7 @@ teardown() {
 	assert_direct '10\.77\.0\.[78]'
 	run -0 user probe --hosts rented.yaml
 	refute_output --partial relay
-	run -0 user hosts check --hosts rented.yaml
+	run -0 user hosts check -v --hosts rented.yaml
 	assert_line --regexp "^ok +h7: reaches 'h8' at 10\.77\.0\.8 "
 	assert_line --regexp "^ok +h8: reaches 'h7' at 10\.77\.0\.7 "
 }
@@ -122,7 +122,7 @@ step_count() {
 @test "two hosts that can only dial out use the relay, as hosts check and the next view expect" {
 	local check
 
-	user hosts check --hosts h1,h3,h4,local:1 >checked 3>&- &
+	user hosts check -v --hosts h1,h3,h4,local:1 >checked 3>&- &
 	check=$!
 	echo 'hosts: {h3: {}, h4: {}, h5: {}}' >hosts.yaml
 	begin run 5 --ranks 2..3 --set transport.port=41000
@@ -134,7 +134,7 @@ step_count() {
 	assert_equal "$(grep -c "relaying their traffic through this machine" run.out)" 1
 	grep -q "warning: 'h4' cannot reach 'h3' at 192.168.1.10 or 10.77.0.3, port 41000; " run.out
 	run -0 grep -o "no direct connection to rank 0 within .*" run/logs/rank-1.log
-	assert_output "no direct connection to rank 0 within 5 s; trying a relay"$'\n'"no direct connection to rank 0 within 1 s; trying a relay"
+	assert_output "no direct connection to rank 0 within 1 s; trying a relay"$'\n'"no direct connection to rank 0 within 1 s; trying a relay"
 	wait "$check" && fail "hosts check reported no problem"
 	run -0 cat checked
 	assert_line --regexp "^ok +h3: reaches 'h1' at 10\.77\.0\.1 "

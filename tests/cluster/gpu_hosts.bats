@@ -49,14 +49,14 @@ nccl_is() { # FILE HOST...
 }
 
 @test "hosts check tells of GPUs" {
-	run -0 user hosts check --hosts hosts.yaml
+	run -0 user hosts check -v --hosts hosts.yaml
 	assert_output --partial "h1: GPU 1 passed the self-test with /tmp/gpu/lib"
 	assert_output --partial "h2: NCCL 2.28.9 in /tmp/gpu/lib"
 	assert_output --partial "h2: NCCL computed a correct sum among 2 GPUs"
 	nccl_is empty.so h2
 	lab exec h2 mount -o remount,size=64m /dev/shm
 	sed -i 's/{address/{slots: 2, address/' hosts.yaml
-	run -0 user hosts check --hosts hosts.yaml
+	run -0 user hosts check -v --hosts hosts.yaml
 	nccl_is libcuda.so.1 h2
 	assert_output --partial "h2: NCCL not found, so gradients are reduced on the CPU (see train.libraries)"
 	assert_output --partial "warning h2: /dev/shm has only 64.0 MiB; fix: start the container with --shm-size=1g"

@@ -29,7 +29,7 @@ setup_file() {
 	refute_output --partial 'depend on which host runs each rank'
 	user run recipe.yaml --hosts local:2 --run-dir here --quiet
 	cmp {run,here}/checkpoints/step-60/model.safetensors
-	run -0 user hosts check --hosts hosts.yaml
+	run -0 user hosts check -v --hosts hosts.yaml
 	assert_line --regexp '^ok +h2: [a-z0-9_]+, static dstrain, '
 }
 

@@ -144,7 +144,7 @@ class cuda: device_count = lambda: 2; get_device_name = lambda i: \"Some GPU\"" 
 	assert_line --index 2 --regexp '^h2 +3[0-9.]+ +2.15.0\+cpu +2 Some GPU +yes +no$'
 	assert_line --regexp "^warning h2: this host has PyTorch 2.15.0\+cpu, but version [12][^ ]+ is installed on 'h1'; fix: install the same version"
 	assert_line "warning h1: '$PWD/set' exists locally but is missing on this host; fix: copy it to this host if the script reads it"
-	assert_equal "${#lines[@]}" 6
+	assert_equal "${#lines[@]}" 7
 	sed -i 's#~/new/python#~/old/python#; s#h1: {#h1: {env: {PYTHONPATH: /root}, #' hosts.yaml
 	lab exec h1 sh -c 'echo "raise OSError(\"libcudart.so is missing\")" >/root/torch.py'
 	run -1 user hosts check --hosts hosts.yaml --recipe script.yaml --json

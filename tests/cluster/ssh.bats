@@ -129,7 +129,7 @@ no_worker_anywhere() {
 }
 
 @test "hosts check finds four good hosts that all reach each other" {
-	run user hosts check --hosts hosts.yaml
+	run user hosts check -v --hosts hosts.yaml
 	assert_success
 	assert_line --regexp '^ok +h1: x86_64, glibc '
 	assert_line --regexp "^ok +h4: reaches 'h1' at 10\."

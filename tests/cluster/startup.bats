@@ -113,13 +113,13 @@ open_ports() { # HOST
 }
 
 @test "closed ports are reported as by hosts check, long before transport.timeout" {
-	advice='open the port in the firewall (set a fixed port with transport: {port: ...}), or set `network:` to a network that both hosts share'
+	advice='open a range of ports in the firewall and set `ports:` to it in the hosts file, or set `network:` to a network that the hosts share'
 	close_ports h1
 	began=$SECONDS
 	run user run recipe.yaml --hosts hosts.yaml --run-dir run --set transport.timeout=1000s \
 		--set transport.relay=no
 	took=$((SECONDS - began))
-	checked=$(user hosts check --hosts hosts.yaml | grep ^problem)
+	checked=$(user hosts check -v --hosts hosts.yaml | grep ^problem)
 	open_ports h1
 	assert_failure 3
 	assert_output --regexp "error: rank [123] on 'h[234]': cannot reach 'h1' at 10\.77\.0\.1, port [0-9]+: no response; "
@@ -138,7 +138,7 @@ no_relays() {
 	run user run recipe.yaml --hosts hosts.yaml --run-dir relayed
 	open_ports h1
 	assert_success
-	assert_output --regexp "warning: 'h[234]' cannot reach 'h1' at 10\.77\.0\.1, port [0-9]+; relaying their traffic through this machine over SSH, which adds [0-9.]+ ms"
+	assert_output --regexp "warning: 'h[234]' cannot reach 'h1' at 10\.77\.0\.1, port [0-9]+, and 2 more pairs of hosts cannot connect; relaying their traffic through this machine over SSH, which adds [0-9.]+ ms"
 	newest=$(cd direct/checkpoints && printf '%s\n' step-* | sort -V | tail -n 1)
 	cmp {direct,relayed}/checkpoints/"$newest"/model.safetensors
 	until_true no_relays

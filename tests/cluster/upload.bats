@@ -153,7 +153,8 @@ send_program() {
 	for host in 1 4; do lab exec h2 ip route add blackhole 10.77.0.$host; done
 	upload h1,h2,h4
 	for host in 1 4; do lab exec h2 ip route del blackhole 10.77.0.$host; done
-	assert_output --partial 'h2: cannot receive files from h'
+	refute_output --partial 'cannot receive files'
+	assert_output --partial 'h2: 1.9 MiB of 1.9 MiB sent'
 	assert_output --partial 'h4: 1.9 MiB of 1.9 MiB received from h1'
 	[ "$sent" -lt $((2 * 2000000 * 12 / 10)) ]
 }

@@ -12,6 +12,7 @@
 #include "lib/links/rack_names.h"
 #include "lib/links/segment_index.h"
 #include "lib/metrics/metrics.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -201,10 +202,11 @@ static int take_reported(struct train *train, const struct json *json, struct ch
 		return error_set(err, "its links are missing");
 	if (links_from_json(&reported, json, err) < 0)
 		return -1;
+	routes_mark_links(train->files.routes, &reported);
 	name_racks(train, &reported, choice);
 	if (!train->load->job.params.emulate && roles[train->role].records &&
 	    has_changed(links, &reported))
-		network_remember(&reported, &train->hosts, true);
+		network_remember(&reported, &train->hosts, train->files.routes, true);
 	if (network_take_rates(links, &reported, err) < 0)
 		return -1;
 	links_release(&train_auto_of(train)->known);

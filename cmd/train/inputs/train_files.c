@@ -12,6 +12,7 @@
 #include "cmd/train/inputs/train_snapshot.h"
 #include "cmd/train/state/train.h"
 #include "lib/base/scoped.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
@@ -55,6 +56,7 @@ int train_files(struct train *train, struct error *err)
 		train->files.store = rundir_file(&train->rundir, RUNDIR_TOKENS);
 	train->files.variables = train->variables;
 	train->files.ports = job->params.port;
+	train->files.routes = routes_new(job_load_is_encrypted(train->load));
 	train->files.uses_gpus = device && device->has_gpus;
 	train->files.needs_gpus = device && device->needs_gpus;
 	if (train_snapshot_select(train, err) < 0 || train_environment_select(train, err) < 0)

@@ -16,6 +16,7 @@
 #include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/host_session.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/provision/provision.h"
 #include "lib/system/log.h"
 #include "lib/system/terminal.h"
@@ -244,6 +245,8 @@ bool network_reuse(struct train_plan *plan, const struct acquire_env *env)
 
 	if (plan->source != NETWORK_PROBE)
 		return false;
+	if (env->network.routes && env->network.routes->has_changed)
+		links_release(&plan->known);
 	if (env->elastic && plan->known.hosts > 0 && !plan->known.incomplete &&
 	    network_select(ranks, &env->network, &plan->known, IGNORE_ERROR) == 0) {
 		plan->source = NETWORK_FILE;
@@ -252,7 +255,7 @@ bool network_reuse(struct train_plan *plan, const struct acquire_env *env)
 	free(TAKE(ranks->host_of));
 	if (!links_are(env, "auto"))
 		return false;
-	age_s = network_cached(&ranks->links, env->network.hosts,
+	age_s = network_cached(&ranks->links, env->network.hosts, env->network.routes,
 			       plan->is_optional ? NETWORK_LAST_PROBE : NETWORK_FRESH_PROBE);
 	if (age_s < 0 && plan->is_optional && !repays_probe(env))
 		plan->source = NETWORK_NONE;
@@ -291,7 +294,8 @@ static enum supervise_end probe_for_upload(struct train_plan *plan, const struct
 	env->files->links = &plan->wiring;
 	links_release(&plan->wiring);
 	if (links_are(env, "auto"))
-		age_s = network_cached(&plan->wiring, hosts, NETWORK_LAST_RATES);
+		age_s = network_cached(&plan->wiring, hosts, env->network.routes,
+				       NETWORK_LAST_RATES);
 	if (age_s >= 0)
 		network_log_reuse(age_s);
 	if (age_s >= 0 || !needs_route(env, LARGE_BYTES) ||

@@ -9,6 +9,8 @@
 #include "lib/hosts/hosts.h"
 #include "lib/orchestrator/launch.h"
 #include "lib/protocol/control.h"
+#include "lib/provision/connection/routes.h"
+#include "lib/provision/upload/provision_files.h"
 #include "lib/rundir/progress.h"
 #include "lib/system/clock.h"
 #include "lib/system/log.h"
@@ -96,10 +98,12 @@ enum supervise_end probe_launch(struct probe_launch *probe, struct error *err)
 		log_before_line(progress_hide);
 	end = launch(&launched, err);
 	progress_hide();
+	if (probe->report.has_links)
+		routes_mark_links(probe->files->routes, &probe->report.links);
 	/* Threads have no real network, and pairs alone would hide the shared links. */
 	if (end == SUPERVISE_DONE && probe->report.has_links && !probe->threads &&
 	    !probe->params.pairs_only && !probe->params.compute_only)
-		network_remember(&probe->report.links, probe->hosts,
+		network_remember(&probe->report.links, probe->hosts, probe->files->routes,
 				 probe->is_brief && !probe->report.searched);
 	probe->failures = launched.supervise.report;
 	return end;

@@ -8,6 +8,7 @@
 #include "cmd/train/state/train.h"
 #include "lib/base/error.h"
 #include "lib/base/scoped.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/log.h"
 #include "runtime/job/job_network.h"
@@ -53,10 +54,12 @@ char *train_diagram(const struct train *train, const struct choice *choice)
 	if (age_s >= 0 && !train->plan.wiring.hosts) /* otherwise, the upload has logged it */
 		network_log_reuse(age_s);
 	pattern = find_pattern(train, choice, &hosts);
-	return diagram_text(&(struct diagram){ .links = &hosts.links,
-					       .pattern = pattern.title ? &pattern : NULL,
-					       .host_of = hosts.host_of,
-					       .world = hosts.world });
+	return diagram_text(
+		&(struct diagram){ .links = &hosts.links,
+				   .pattern = pattern.title ? &pattern : NULL,
+				   .has_relay = routes_relay_any(env.routes, &hosts.links),
+				   .host_of = hosts.host_of,
+				   .world = hosts.world });
 }
 
 void train_diagram_show(const struct train *train, const struct choice *choice,

@@ -33,7 +33,8 @@ enum { WAIT_MS = 100 };
 
 struct network_env train_network(const struct train *train)
 {
-	return (struct network_env){ &train->load->job, &train->hosts, &train->subset.names };
+	return (struct network_env){ &train->load->job, &train->hosts, &train->subset.names,
+				     train->files.routes };
 }
 
 struct opt_texts train_rank_hosts(const struct train *train)

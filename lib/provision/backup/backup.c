@@ -174,13 +174,16 @@ static void release_host(struct backup_host *host)
 
 static struct backup_host new_host(const struct backup_env *env, const struct host_session *session)
 {
-	return (struct backup_host){ .session = { .host = session->host,
-						  .ssh = ssh_hold(session->ssh),
-						  .cache_dir = backup_store_path(
-							  session->cache_dir, env->id, env->kind),
-						  .binary = xstrdup(session->binary),
-						  .outlasts_stop = true },
-				     .root = workdir_path(session->cache_dir, env->id) };
+	struct backup_host host = { .session = { .host = session->host,
+						 .ssh = ssh_hold(session->ssh),
+						 .cache_dir = backup_store_path(session->cache_dir,
+										env->id, env->kind),
+						 .binary = xstrdup(session->binary),
+						 .outlasts_stop = true },
+				    .root = workdir_path(session->cache_dir, env->id) };
+
+	memcpy(host.session.network, session->network, sizeof(session->network));
+	return host;
 }
 
 void backup_seat(struct backup *backup, const struct host_sessions *sessions)

@@ -109,7 +109,6 @@ void host_session_release(struct host_session *session)
 	free(session->cache_dir);
 	free(session->binary);
 	free(session->address);
-	free(session->relayed);
 	json_free(session->environment);
 }
 
@@ -318,6 +317,30 @@ int host_session_start(struct host_session *session, const char *command, struct
 		return start_outlasting(session, command, out, err);
 	remote = remote_command(session, command);
 	return use_shell(session, remote, out) ? 0 : start_remote(session, remote, out, err);
+}
+
+bool host_session_borrow_shell(struct host_session *session, const char *command,
+			       struct process *out)
+{
+	SCOPED_FREE char *remote = NULL, *line = NULL;
+
+	if (!session->shell.ops)
+		return false;
+	remote = remote_command(session, command);
+	line = xasprintf("(%s) && echo '{}' && %s", remote, SHELL_AWAIT_COMMAND);
+	return use_shell(session, line, out);
+}
+
+void host_session_return_shell(struct host_session *session, struct process *shell)
+{
+	session->shell = *shell;
+	session->shell_until = clock_now() + SHELL_FRESH_S;
+	*shell = (struct process){ 0 };
+}
+
+const char *host_session_network(const struct host_session *session)
+{
+	return session->host->network ? session->host->network : session->network;
 }
 
 int host_session_shell(const struct host_session *session, struct process *out, struct error *err)

@@ -17,13 +17,18 @@ struct workdir;
 struct provision_program;
 struct ssh;
 
+/* A host's shell waits SSH_INPUT_S for a command. It gets one only during the first SHELL_FRESH_S,
+ * so that it does not exit while the command is on its way. */
+enum { SHELL_FRESH_S = 10 };
+#define SHELL_AWAIT_COMMAND "eval \"$($dstrain_w /bin/sh -c 'IFS= read -r c && printf %s \"$c\"')\""
+
 struct host_session {
 	const struct host *host;		 /* borrowed */
 	struct ssh *ssh;			 /* NULL for a local host, as is `program` */
 	const struct provision_program *program; /* binary for this host; borrowed */
 	char *cache_dir, *binary;		 /* paths on the host; NULL for a local host */
-	char *address; /* address that SSH connected to; NULL before addresses_resolve */
-	char *relayed; /* hosts that it has reached through a relay, see relay.c; may be NULL */
+	char *address;	  /* address that SSH connected to; NULL before addresses_resolve */
+	char network[16]; /* the interface that routes_find has selected; "": none */
 	/* A remote shell that waits for a command on stdin, so that the first command needs no new
 	 * channel. Zeroed if the host lacked the binary. */
 	struct process shell;
@@ -77,6 +82,13 @@ void host_session_kill_earlier(const struct host_session *session);
 /* Starts `dstrain COMMAND` on the host. For a local host, call it from the main thread. */
 int host_session_start(struct host_session *session, const char *command, struct process *out,
 		       struct error *err);
+/* Starts `dstrain COMMAND` in the waiting shell; false if there is none. If the command succeeds,
+ * the shell prints the line "{}" and can be returned, which saves the next command a login. */
+bool host_session_borrow_shell(struct host_session *session, const char *command,
+			       struct process *out);
+void host_session_return_shell(struct host_session *session, struct process *shell); /* zeroes it */
+/* The host's `network`, or else the selected one, or "". Borrowed. */
+const char *host_session_network(const struct host_session *session);
 /* Starts /bin/sh on the host, with the same variables. The calling thread must outlive it. */
 int host_session_shell(const struct host_session *session, struct process *out, struct error *err);
 void host_session_release(struct host_session *session);

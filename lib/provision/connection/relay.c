@@ -18,6 +18,7 @@
 #include "lib/protocol/control.h"
 #include "lib/provision/connection/agent.h"
 #include "lib/provision/connection/host_session.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/stream/pump.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -133,33 +134,13 @@ static void *relay_main(void *arg)
 	return NULL;
 }
 
-/* session->relayed has each name between two newlines. */
-static bool has_relayed(const struct host_session *from, const struct host_session *to)
-{
-	SCOPED_FREE char *entry = xasprintf("\n%s\n", to->host->name);
-
-	return from->relayed && strstr(from->relayed, entry);
-}
-
-static bool is_relayed(const struct host_session *a, const struct host_session *b)
-{
-	return has_relayed(a, b) || has_relayed(b, a);
-}
-
-static void relay_remember(struct host_session *from, const struct host_session *to)
-{
-	char *names = xasprintf("%s%s\n", from->relayed ? from->relayed : "\n", to->host->name);
-
-	free(from->relayed);
-	from->relayed = names;
-}
-
-char *relays_used(const struct host_sessions *sessions, size_t i)
+char *relays_used(const struct routes *routes, const struct host_sessions *sessions, size_t i)
 {
 	struct buf flags = { 0 };
 
 	for (size_t k = 0; k < sessions->count; k++) {
-		bool used = is_relayed(&sessions->entries[i], &sessions->entries[k]);
+		bool used = routes_are_relayed(routes, sessions->entries[i].host->name,
+					       sessions->entries[k].host->name);
 
 		for (size_t slot = 0; slot < sessions->entries[k].host->slots; slot++)
 			buf_add(&flags, used ? "1" : "0", 1);
@@ -184,23 +165,24 @@ static struct error relay_reason(const struct relay_request *request)
 	return why;
 }
 
-static void relay_log(const struct relay_request *request, bool first, double delay_s)
+static void relay_log(const struct relay_request *request, double delay_s)
 {
 	struct error why = relay_reason(request);
 	const char *advice = request->lost_mtu ? SOCK_MTU_ADVICE : SOCK_CLOSED_ADVICE;
-	bool warns = first || request->lost_mtu;
+	size_t others = json_size(request->routes->network.relayed) - 1;
 
-	if (request->via) {
+	if (others > 0)
+		error_append(&why, ", and %zu more pair%s of hosts cannot connect", others,
+			     others == 1 ? "" : "s");
+	if (request->via)
 		log_info("%s; relaying their traffic through '%s', which adds %.1f ms per round "
 			 "trip",
 			 why.text, request->via, delay_s * 1e3);
-		return;
-	}
-	(warns ? log_warn
-	       : log_info)("%s; relaying their traffic through this machine over SSH, which adds "
-			   "%.1f ms per round trip and is limited by this machine's bandwidth%s%s",
-			   why.text, delay_s * 1e3, warns ? "; for direct connections, " : "",
-			   warns ? advice : "");
+	else
+		log_warn("%s; relaying their traffic through this machine over SSH, which adds "
+			 "%.1f ms per round trip and is limited by this machine's bandwidth; for "
+			 "direct connections, %s",
+			 why.text, delay_s * 1e3, advice);
 }
 
 int relays_add(struct relays *relays, const struct relay_request *request, uint16_t *port,
@@ -219,11 +201,10 @@ int relays_add(struct relays *relays, const struct relay_request *request, uint1
 		relay_free(relay);
 		return error_prefix(err, "%s, and the SSH relay failed", why.text);
 	}
-	if (!is_relayed(request->from, request->to)) {
-		relay_log(request, !relays->first, there + here);
-		relay_remember(request->from, request->to);
-		relay_remember(request->to, request->from); /* a local session lasts one view */
-	}
+	routes_add_relayed(request->routes, request->from->host->name, request->to->host->name);
+	if (!request->routes->has_logged_relay)
+		relay_log(request, there + here);
+	request->routes->has_logged_relay = true;
 	relay->next = relays->first;
 	relays->first = relay;
 	*port = (uint16_t)opened;

@@ -11,8 +11,10 @@ struct error;
 struct host_session;
 struct host_sessions;
 struct relays;
+struct routes;
 
 struct relay_request {
+	struct routes *routes; /* receives the pair */
 	struct host_session *from, *to;
 	const struct control_address *address; /* of the rank on `to` */
 	const char *via;   /* name of this machine if it is a host; otherwise NULL */
@@ -23,11 +25,11 @@ struct relays *relays_new(void);
 void relays_free(struct relays *relays); /* closes all connections; may be NULL */
 
 /* Opens a port on request->from that forwards one local connection to the rank. Logs the first
- * relay between two hosts. Blocks for a few round trips; call it from the main thread. */
+ * relay of these routes. Blocks for a few round trips; call it from the main thread. */
 int relays_add(struct relays *relays, const struct relay_request *request, uint16_t *port,
 	       struct error *err);
 
 /* Returns control_plan.relayed for host i; caller frees. */
-char *relays_used(const struct host_sessions *sessions, size_t i);
+char *relays_used(const struct routes *routes, const struct host_sessions *sessions, size_t i);
 
 #endif

@@ -13,6 +13,7 @@
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/protocol/snapshot.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/provision/upload/provision_program.h"
 #include "lib/provision/upload/upload_sources.h"
 #include "lib/rundir/inputs.h"
@@ -218,6 +219,7 @@ void provision_files_release(struct provision_files *files)
 		free(files->listed[i].name);
 	free(files->listed);
 	upload_sources_free(files->sources);
+	routes_free(files->routes);
 	if (files->pins > 0)
 		close(files->pins);
 	*files = (struct provision_files){ 0 };

@@ -20,6 +20,7 @@ struct host_sessions;
 struct input_file;
 struct links;
 struct program_inputs;
+struct routes;
 struct upload_sources;
 
 /* A file that workers need. */
@@ -68,6 +69,7 @@ struct provision_files {
 	struct listed_file *listed;
 	size_t listed_count;
 	struct upload_sources *sources;
+	struct routes *routes; /* owned; provision_hosts finds them, unless this is NULL */
 	int pins; /* descriptor that holds the locks of provision_is_pinned, if positive */
 	/* Optional. Called with the queried hosts of a launch, before anything is uploaded. Fails
 	 * if they cannot run the job. */

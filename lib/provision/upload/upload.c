@@ -19,6 +19,7 @@
 #include "lib/base/units.h"
 #include "lib/hosts/hosts.h"
 #include "lib/provision/connection/host_session.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/provision/upload/provision_files.h"
 #include "lib/provision/upload/upload_agent.h"
 #include "lib/provision/upload/upload_feed.h"
@@ -480,6 +481,18 @@ static void announce(const struct rounds *rounds)
 			 units_show_seconds((double)most / gigabit).text);
 }
 
+/* A host joins on another thread than the one that owns the routes. */
+static void cut_relayed(struct rounds *rounds)
+{
+	const struct upload *upload = rounds->upload;
+
+	for (size_t a = 0; a < upload->count && !upload->joins; a++)
+		for (size_t b = 0; b < a; b++)
+			if (routes_are_relayed(upload->files->routes, name_of(rounds, a),
+					       name_of(rounds, b)))
+				upload_tree_cut(&rounds->tree, a, b);
+}
+
 static void run_rounds(struct rounds *rounds)
 {
 	struct upload *upload = rounds->upload;
@@ -490,6 +503,7 @@ static void run_rounds(struct rounds *rounds)
 			.agent = { .session = &upload->sessions[i], .stop = upload->stop },
 		};
 	upload_tree_init(&rounds->tree, upload->sessions, upload->count, upload_links(upload));
+	cut_relayed(rounds);
 	on_all(rounds, upload->width, open_agent);
 	if (!upload->wanted)
 		announce(rounds);

@@ -142,7 +142,7 @@ static struct json *peer_new(const struct upload_agent *agent, uint64_t id)
 	struct host_endpoint public = host_public(agent->session->host, dialled, own.port);
 
 	add_address(addresses, own);
-	if (own.address && strcmp(own.address, public.address) != 0)
+	if (own.address && strcmp(own.address, public.address) != 0 && !agent->session->network[0])
 		add_address(addresses, public);
 	json_add_count(peer, "id", id);
 	json_add(peer, "addresses", addresses);
@@ -162,7 +162,7 @@ int upload_agent_open(struct upload_agent *agent, struct json *request, struct e
 	}
 	json_add_text(request, "do", "open");
 	json_add_text(request, "directory", agent->session->cache_dir);
-	json_add_text(request, "network", host->network ? host->network : "");
+	json_add_text(request, "network", host_session_network(agent->session));
 	json_add_text(request, "data_addr", host->data_addr ? host->data_addr : "");
 	upload_agent_send(agent, request);
 	if (upload_agent_await(agent, NULL, NULL, err) < 0)

@@ -57,6 +57,7 @@ struct sharing {
 	struct upload_agent *agents; /* [count]; without a peer: the host does not serve it */
 	struct upload_tree tree;
 	size_t depth; /* of the hosts that receive it now */
+	_Atomic size_t fetches, failures;
 	char key[DIGEST_HEX], digest[DIGEST_HEX];
 };
 
@@ -114,6 +115,8 @@ static bool fetch_program(struct sharing *sharing, size_t host, const struct upl
 	buf_addf(&script, "'\n%s", fetch_script);
 	command.input = &script;
 	session->lacks_program = ssh_run(session->ssh, &command, &output, IGNORE_ERROR) < 0;
+	sharing->fetches++;
+	sharing->failures += session->lacks_program;
 	if (session->lacks_program)
 		log_debug("%s: cannot fetch the dstrain binary from %s", session->host->name,
 			  source->session->host->name);
@@ -134,6 +137,13 @@ static bool can_fetch(const struct host_session *session)
 	return session->lacks_program && session->has_gzip && session->has_openssl;
 }
 
+/* The routes cannot be tested without the program. If every fetch has failed, the ports are
+ * probably closed, and each further attempt would wait for its timeout. */
+static bool is_blocked(const struct sharing *sharing)
+{
+	return sharing->failures > 0 && sharing->failures == sharing->fetches;
+}
+
 /* Tries the parent, the grandparent, the root, and then this machine. */
 static void provide(struct sharing *sharing, size_t host)
 {
@@ -145,7 +155,8 @@ static void provide(struct sharing *sharing, size_t host)
 		return;
 	for (size_t from = host, up = 1; (from = nodes[from].parent) < upload->count; up++)
 		if ((up <= 2 || nodes[from].depth == 0) && sharing->agents[from].peer &&
-		    can_fetch(session) && fetch_program(sharing, host, &sharing->agents[from]))
+		    can_fetch(session) && !is_blocked(sharing) &&
+		    fetch_program(sharing, host, &sharing->agents[from]))
 			return;
 	upload->status[host] = send_program(sharing, host, &upload->errors[host]);
 }
@@ -162,7 +173,7 @@ static int provide_and_serve(void *arg, size_t host, struct error *err)
 	provide(sharing, host);
 	for (size_t i = 0; i < upload->count; i++)
 		is_parent |= sharing->tree.nodes[i].parent == host;
-	if (!is_parent || !runs_it(sharing, host))
+	if (!is_parent || !runs_it(sharing, host) || is_blocked(sharing))
 		return 0;
 	request = json_object_new();
 	json_add_text(request, "key", sharing->key);
@@ -237,7 +248,8 @@ void upload_program(struct upload *upload)
 							      ? UPLOAD_NEEDS
 							      : UPLOAD_HAS;
 		upload_tree_build(tree);
-		for (bool serves = begin(&sharing); serves && is_needed(&sharing); sharing.depth++)
+		for (bool serves = begin(&sharing);
+		     serves && is_needed(&sharing) && !is_blocked(&sharing); sharing.depth++)
 			fanout_all(upload->count, upload->width, provide_and_serve, &sharing, NULL,
 				   IGNORE_ERROR);
 		fanout_each(upload->count, upload->width, finish, &sharing);

@@ -131,7 +131,7 @@ install_blas() { # DIRECTORY
 }
 
 @test "hosts check tests every GPU" {
-	GPU_NUMBER=2 run -1 on_gpu 'cuLaunchKernel/gpu_dropout*@1=skip' ./dstrain hosts check --hosts local:2
+	GPU_NUMBER=2 run -1 on_gpu 'cuLaunchKernel/gpu_dropout*@1=skip' ./dstrain hosts check -v --hosts local:2
 	assert_line --partial "ok      local: GPU 0 passed the self-test with $PLAYED/lib"
 	assert_line --regexp "problem local: GPU 1 failed the self-test: .* of 'dropout' .*; fix: "
 	run -0 on_gpu cublasCreate_v2=error:1 ./dstrain hosts check --hosts local:1
@@ -145,7 +145,7 @@ install_blas() { # DIRECTORY
 	run -0 short cuda run
 	assert_output --partial "tf32 matmul"
 	chmod o+w "$VIRTUAL_ENV/lib"
-	run -0 ./dstrain hosts check --hosts local:1
+	run -0 ./dstrain hosts check -v --hosts local:1
 	assert_output --partial "libcublas.so.12': other users can write to '$VIRTUAL_ENV/lib'"
 	assert_output --partial "passed the self-test with slower built-in kernels"
 }

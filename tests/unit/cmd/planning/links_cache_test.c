@@ -8,9 +8,12 @@
 
 #include "cmd/planning/network.h"
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "lib/base/memory.h"
+#include "lib/base/scoped.h"
 #include "lib/hosts/hosts.h"
 #include "lib/links/links.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/provision/links_cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -38,7 +41,7 @@ static void store(struct host *entries, size_t count, double unit)
 
 		up->from[2] = up->to[0] = up->to[1] = true;
 	}
-	links_cache_store(&links, &(struct hosts){ .entries = entries, .count = count },
+	links_cache_store(&links, &(struct hosts){ .entries = entries, .count = count }, NULL,
 			  LINKS_PROBED);
 	links_release(&links);
 }
@@ -48,7 +51,7 @@ static double load(struct host *entries, size_t count)
 {
 	struct links links = { 0 };
 	bool found = network_cached(&links, &(struct hosts){ .entries = entries, .count = count },
-				    NETWORK_LAST_PROBE) >= 0;
+				    NULL, NETWORK_LAST_PROBE) >= 0;
 	double rate = found ? links_pair(&links, 0, 1)->bytes_per_s : 0;
 
 	links_release(&links);
@@ -87,7 +90,7 @@ static void hosts_are_found_by_address_in_any_order(void **state)
 	renamed[0].name = a;
 	renamed[1].name = b;
 	store(three, 3, 1);
-	assert_true(network_cached(&links, &(struct hosts){ .entries = renamed, .count = 2 },
+	assert_true(network_cached(&links, &(struct hosts){ .entries = renamed, .count = 2 }, NULL,
 				   NETWORK_FRESH_RATES) >= 0);
 	assert_string_equal(links.names[0], "a");
 	assert_true(links_rate(&links, 0, 1) == 20 && links_rate(&links, 1, 0) == 2);
@@ -150,17 +153,17 @@ static void a_brief_measurement_does_not_replace_a_probe(void **state)
 	(void)state;
 	store(three, 3, 1);
 	age_entries(60);
-	assert_true(network_cached(&links, &hosts, NETWORK_LAST_RATES) >= 60);
+	assert_true(network_cached(&links, &hosts, NULL, NETWORK_LAST_RATES) >= 60);
 	links_pair(&links, 0, 1)->bytes_per_s = 7;
-	links_cache_store(&links, &hosts, LINKS_BRIEF);
+	links_cache_store(&links, &hosts, NULL, LINKS_BRIEF);
 	links_release(&links);
 	assert_true(load(three, 3) == 1);
-	assert_true(network_cached(&links, &hosts, NETWORK_FRESH_RATES) >= 60);
+	assert_true(network_cached(&links, &hosts, NULL, NETWORK_FRESH_RATES) >= 60);
 	assert_true(links_rate(&links, 0, 1) == 1);
 	assert_int_equal(age_entries(3600), 2);
-	links_cache_store(&links, &hosts, LINKS_BRIEF);
+	links_cache_store(&links, &hosts, NULL, LINKS_BRIEF);
 	links_release(&links);
-	assert_true(network_cached(&links, &hosts, NETWORK_LAST_RATES) < 3600);
+	assert_true(network_cached(&links, &hosts, NULL, NETWORK_LAST_RATES) < 3600);
 	links_release(&links);
 }
 
@@ -171,7 +174,7 @@ static void a_measurement_is_fresh_for_minutes(void **state)
 	(void)state;
 	store(three, 3, 1);
 	age_entries(3600);
-	assert_false(network_cached(&links, &(struct hosts){ .entries = three, .count = 3 },
+	assert_false(network_cached(&links, &(struct hosts){ .entries = three, .count = 3 }, NULL,
 				    NETWORK_FRESH_RATES) >= 0);
 	assert_true(load(three, 3) == 1);
 }
@@ -188,6 +191,30 @@ static void the_latest_complete_measurement_counts_for_a_week(void **state)
 	assert_true(load(three, 2) == 0);
 	store(three, 2, 3);
 	assert_int_equal(age_entries(0), 1);
+}
+
+static bool is_reused(const struct routes *routes)
+{
+	SCOPED(links_release) struct links links = { 0 };
+
+	return network_cached(&links, &(struct hosts){ .entries = three, .count = 3 }, routes,
+			      NETWORK_LAST_RATES) >= 0;
+}
+
+static void a_measurement_is_reused_only_on_its_routes(void **state)
+{
+	struct routes *routes = routes_new(true);
+
+	(void)state;
+	routes->network.listeners = json_object_new();
+	store(three, 3, 1);
+	assert_true(is_reused(routes));
+	routes->network.name = xstrdup("ib0");
+	assert_false(is_reused(routes));
+	free(TAKE(routes->network.name));
+	routes_add_relayed(routes, c, a);
+	assert_false(is_reused(routes));
+	routes_free(routes);
 }
 
 static void the_number_of_entries_is_bounded(void **state)
@@ -220,10 +247,10 @@ static void an_unfinished_probe_is_not_cached(void **state)
 
 	(void)state;
 	store(three, 3, 1);
-	assert_true(network_cached(&links, &hosts, NETWORK_FRESH_PROBE) >= 0);
+	assert_true(network_cached(&links, &hosts, NULL, NETWORK_FRESH_PROBE) >= 0);
 	links_pair(&links, 0, 1)->bytes_per_s = 7;
 	links.incomplete = true;
-	network_remember(&links, &hosts, false);
+	network_remember(&links, &hosts, NULL, false);
 	assert_true(load(three, 3) == 1);
 	links_release(&links);
 }
@@ -256,6 +283,7 @@ int main(void)
 			hosts_with_unknown_ambiguous_or_unchecked_keys_are_not_cached, empty_cache),
 		cmocka_unit_test_setup(a_brief_measurement_does_not_replace_a_probe, empty_cache),
 		cmocka_unit_test_setup(a_measurement_is_fresh_for_minutes, empty_cache),
+		cmocka_unit_test_setup(a_measurement_is_reused_only_on_its_routes, empty_cache),
 		cmocka_unit_test_setup(the_number_of_entries_is_bounded, empty_cache),
 		cmocka_unit_test_setup(an_unfinished_probe_is_not_cached, empty_cache),
 		cmocka_unit_test_setup(an_entry_without_a_format_is_ignored, empty_cache),
