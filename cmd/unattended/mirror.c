@@ -15,6 +15,7 @@
 #include "lib/base/numbers.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/protocol/copy_time.h"
 #include "lib/rundir/run_file.h"
 #include "lib/system/file.h"
 
@@ -390,7 +391,7 @@ static int settle_file(const struct output_file *file, const char *path, struct 
 		return error_set(err, "a link leaves the directory (protocol error)");
 	if (file->flags && (unlink(path) < 0 || symlink(buf_text(&target), path) < 0))
 		return error_set(err, "cannot create '%s': %s", path, strerror(errno));
-	output_set_time(path, file);
+	copy_time_set(path, file->modified_ns);
 	return 0;
 }
 

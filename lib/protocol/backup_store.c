@@ -17,6 +17,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
+#include "lib/protocol/copy_time.h"
 #include "lib/protocol/output_files.h"
 #include "lib/system/file.h"
 #include "lib/system/owned.h"
@@ -143,7 +144,7 @@ int backup_store_extract(const char *store, const struct output_file *file, cons
 		return -1;
 	if (!is_link)
 		chmod(path, file_user_mode(file->mode) | 0600);
-	output_set_time(path, file);
+	copy_time_set(path, file->modified_ns);
 	if (links && link(object, mark) < 0 && errno != EEXIST)
 		return output_write_error(store, err);
 	return 0;

@@ -22,6 +22,7 @@
 #include "lib/base/wire.h"
 #include "lib/config/opt.h"
 #include "lib/config/words.h"
+#include "lib/protocol/copy_time.h"
 #include "lib/protocol/file_rules.h"
 #include "lib/system/file.h"
 
@@ -314,8 +315,7 @@ void output_files_release(struct output_files *files)
 void output_file_describe(struct output_file *file, const struct stat *about)
 {
 	file->size = (uint64_t)about->st_size;
-	file->modified_ns =
-		(uint64_t)about->st_mtim.tv_sec * 1000000000 + (uint64_t)about->st_mtim.tv_nsec;
+	file->modified_ns = copy_time_get(about);
 	file->flags = S_ISLNK(about->st_mode) ? OUTPUT_LINK : 0;
 	file->mode = about->st_mode & 0777;
 }
@@ -462,15 +462,6 @@ void output_remove(const char *root, const char *name)
 
 	if (dir >= 0 && unlinkat(dir, base, 0) == 0)
 		remove_parents(root, name);
-}
-
-int output_set_time(const char *path, const struct output_file *file)
-{
-	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT },
-					  { .tv_sec = (time_t)(file->modified_ns / 1000000000),
-					    .tv_nsec = (long)(file->modified_ns % 1000000000) } };
-
-	return utimensat(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW);
 }
 
 int output_write_error(const char *path, struct error *err)

@@ -100,7 +100,6 @@ int output_open(const char *root, const char *name);
 /* Renames a file within `root`. Creates the new parents, and removes old ones that become empty. */
 int output_move(const char *root, const char *from, const char *to, struct error *err);
 void output_remove(const char *root, const char *name); /* and parents that become empty */
-int output_set_time(const char *path, const struct output_file *file); /* -1 with errno set */
 /* Describes errno, as an ERROR_WRITE if the disk is full. `path` may be NULL. Returns -1. */
 int output_write_error(const char *path, struct error *err);
 

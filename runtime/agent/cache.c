@@ -17,6 +17,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
 #include "lib/protocol/control.h"
+#include "lib/protocol/copy_time.h"
 #include "lib/system/file.h"
 #include "runtime/job/job.h"
 
@@ -89,11 +90,18 @@ int cache_map_files(const struct control_plan *plan, struct job *job, struct err
 	return status;
 }
 
+bool cache_is_dated(const struct stat *about, const char *digest)
+{
+	time_t time = snapshot_time(digest);
+
+	return about->st_mtime == time || copy_time_get(about) == time * COPY_TIME_SECOND;
+}
+
 bool cache_has_input(const struct sent_file *file, struct stat *about)
 {
 	return file->cached && stat(file->cached, about) == 0 &&
 	       (size_t)about->st_size == file->entry.length &&
-	       about->st_mtime == snapshot_time(file->digest) && about->st_mode & S_IRUSR;
+	       cache_is_dated(about, file->digest) && about->st_mode & S_IRUSR;
 }
 
 char *cache_folder_of(const char *path)

@@ -31,7 +31,9 @@ char *cache_name_sources(const struct control_plan *plan, const char *text);
 
 /* Verifies a cached file against its digest, and locks it against removal. */
 int cache_check(const char *path, const char *digest, struct error *err);
-/* True if the cached file has its size and its snapshot_time, which any write changes. */
+/* True if a file has the snapshot_time of this digest, which any write changes. */
+bool cache_is_dated(const struct stat *about, const char *digest);
+/* True if the cached file has its size and that time. */
 bool cache_has_input(const struct sent_file *file, struct stat *about);
 char *cache_folder_of(const char *path); /* inputs/DIGEST; caller frees */
 /* Visits the files of a part or an index. Each digest stands for the part and the file's name. */

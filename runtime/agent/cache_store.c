@@ -19,6 +19,7 @@
 #include "lib/base/scoped.h"
 #include "lib/protocol/backup_store.h"
 #include "lib/protocol/block.h"
+#include "lib/protocol/copy_time.h"
 #include "lib/system/cache.h"
 #include "lib/system/clock.h"
 #include "lib/system/file.h"
@@ -180,7 +181,7 @@ static bool find_complete(struct store_file *file)
 
 	file->complete =
 		stat(file->path, &about) == 0 && about.st_mode & S_IRUSR &&
-		(!file->dated || about.st_mtime == snapshot_time(file->digest)) &&
+		(!file->dated || cache_is_dated(&about, file->digest)) &&
 		((uint64_t)about.st_size == file->bytes ||
 		 (file->dated && (file->complete || cache_repack(file->path, file->bytes, -1))));
 	if (file->complete)
@@ -365,8 +366,7 @@ int store_file_append(struct store_file *file, const void *bytes, size_t length,
 
 static int publish(const struct store_file *file)
 {
-	const struct timespec times[] = { { .tv_nsec = UTIME_OMIT },
-					  { .tv_sec = snapshot_time(file->digest) } };
+	uint64_t time_ns = snapshot_time(file->digest) * COPY_TIME_SECOND;
 
 	if (file->dated && file_exists(file->path))
 		chmod(file->partial_path, 0600 | CACHE_WRITTEN);
@@ -374,7 +374,7 @@ static int publish(const struct store_file *file)
 	if ((!file->origin[0] && fdatasync(file->partial) < 0) ||
 	    rename(file->partial_path, file->path) < 0)
 		return -1;
-	return file->dated ? utimensat(AT_FDCWD, file->path, times, 0) : 0;
+	return file->dated ? copy_time_set(file->path, time_ns) : 0;
 }
 
 int store_file_verify(struct store_file *file, struct error *err)

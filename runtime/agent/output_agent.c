@@ -17,6 +17,7 @@
 #include "lib/base/scoped.h"
 #include "lib/config/opt.h"
 #include "lib/protocol/backup_store.h"
+#include "lib/protocol/copy_time.h"
 #include "lib/protocol/output_files.h"
 #include "lib/protocol/output_stream.h"
 #include "lib/system/clock.h"
@@ -242,7 +243,7 @@ static int thaw(struct output_agent *agent, const struct output_file *file, stru
 		status = output_move(agent->root, agent->temporary, file->name, err);
 	unlink(path);
 	if (strchr(file->name, '/')) /* programs may order their checkpoints by time */
-		output_set_time(parent, file);
+		copy_time_set(parent, file->modified_ns);
 	return status == 0 ? 0 : error_prefix(err, "%s", file->name);
 }
 

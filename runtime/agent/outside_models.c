@@ -14,6 +14,7 @@
 #include "lib/base/numbers.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
+#include "lib/protocol/copy_time.h"
 #include "lib/protocol/file_rules.h"
 #include "lib/protocol/output_files.h"
 #include "lib/protocol/output_names.h"
@@ -94,7 +95,7 @@ static uint64_t copy_file(const char *root, const struct output_file *file)
 	if (output_file_is_copy(&copy, file) || (to = mkstemp(temporary)) < 0)
 		return 0;
 	fchmod(to, file->mode);
-	if (file_copy(to, from) == 0 && output_set_time(temporary, file) == 0 &&
+	if (file_copy(to, from) == 0 && copy_time_set(temporary, file->modified_ns) >= 0 &&
 	    output_move(root, path_base(temporary), name, IGNORE_ERROR) == 0)
 		return file->size;
 	unlink(temporary);

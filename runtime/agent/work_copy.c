@@ -19,6 +19,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/protocol/control.h"
+#include "lib/protocol/copy_time.h"
 #include "lib/protocol/output_files.h"
 #include "lib/system/checksums.h"
 #include "lib/system/digest_cache.h"
@@ -91,17 +92,17 @@ static int make_link(const char *path, const struct snapshot_entry *entry, struc
 
 /* A small source gets a recent time, whose nanoseconds stand for its digest. Python reuses a
  * compiled module if the source has the same size and time in whole seconds. */
-static void set_time(int fd, const char *replaced, const struct sent_file *sent)
+static void set_time(const char *path, const char *replaced, const struct sent_file *sent)
 {
 	struct timespec time = { .tv_sec = snapshot_time(sent->digest) };
 	struct stat about;
 
-	if (!sent->cached && sent->entry.length < DATED_BYTES && fstat(fd, &about) == 0) {
+	if (!sent->cached && sent->entry.length < DATED_BYTES && stat(path, &about) == 0) {
 		time = (struct timespec){ about.st_mtime - 1, time.tv_sec % NANO + 1 };
 		if (stat(replaced, &about) == 0 && time.tv_sec <= about.st_mtime)
 			time.tv_sec = about.st_mtime + 1;
 	}
-	futimens(fd, (const struct timespec[]){ { .tv_nsec = UTIME_OMIT }, time });
+	copy_time_set(path, time.tv_sec * COPY_TIME_SECOND + time.tv_nsec);
 }
 
 static int fill(int fd, const struct sent_file *sent)
@@ -121,7 +122,8 @@ static int make_file(const char *temporary, const char *path, const struct sent_
 
 	if (fd < 0 || fill(fd, sent) < 0)
 		return error_set(err, "cannot write '%s': %s", path, strerror(errno));
-	set_time(fd, path, sent);
+	file_close(&fd); /* a network file system may write only now */
+	set_time(temporary, path, sent);
 	return 0;
 }
 
@@ -215,7 +217,7 @@ static bool is_unchanged(const char *path, const char *digest)
 
 	if (!digest || lstat(path, &about) < 0)
 		return false;
-	if (S_ISREG(about.st_mode) && about.st_mtime == snapshot_time(digest))
+	if (S_ISREG(about.st_mode) && cache_is_dated(&about, digest))
 		return true;
 	if (S_ISREG(about.st_mode) && about.st_size < HASHED_BYTES)
 		digest_cached(found, &(struct file_stamp){ 0 }, path, IGNORE_ERROR);
@@ -329,7 +331,7 @@ static int install_input(struct update *update, char *name, const char *cached, 
 	struct stat about;
 
 	snprintf(sent.digest, sizeof(sent.digest), "%s", path_base(cached));
-	if (stat(cached, &about) < 0 || about.st_mtime != snapshot_time(sent.digest))
+	if (stat(cached, &about) < 0 || !cache_is_dated(&about, sent.digest))
 		return error_set(err, DAMAGED, cached);
 	sent.entry.length = (size_t)about.st_size;
 	update->index.length = 0;
@@ -398,6 +400,17 @@ static int install_all(struct update *update, const char *directory, struct erro
 	return move_into_place(temporary, list_path, err);
 }
 
+/* If files cannot be backdated, a write in the clock tick of their installation would go unnoticed.
+ */
+static void settle_times(const char *journal, const char *digest)
+{
+	struct file_stamp stamp;
+
+	if (copy_time_set(journal, snapshot_time(digest) * COPY_TIME_SECOND) > 0 &&
+	    file_stamp_read(&stamp, journal, IGNORE_ERROR) == 0)
+		file_stamp_settle(&stamp);
+}
+
 /* Identifies this start of the run and its files, so only its first worker updates the copy. */
 static void digest_start(char digest[DIGEST_HEX], const struct control_plan *plan)
 {
@@ -435,6 +448,7 @@ static int update_locked(struct update *update, const char *directory, struct er
 		file_write_unsynced(mark, "", 0, IGNORE_ERROR);
 	status = install_all(update, directory, err);
 	file_close(&update->journal);
+	settle_times(journal, start);
 	if (status == 0)
 		unlink(journal);
 	return status;

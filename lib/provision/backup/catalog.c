@@ -12,6 +12,7 @@
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/wire.h"
+#include "lib/protocol/copy_time.h"
 #include "lib/provision/backup/backup_env.h"
 #include "lib/rundir/layout.h"
 #include "lib/system/clock.h"
@@ -319,7 +320,7 @@ static void find_edits(struct catalog *catalog, const char *home, struct output_
 		else if (digest_file(file->digest, path, IGNORE_ERROR) < 0)
 			continue;
 		if (!own || strcmp(own->digest, file->digest) != 0 ||
-		    output_set_time(path, own) < 0)
+		    copy_time_set(path, own->modified_ns) < 0)
 			output_files_add(edits, file);
 	}
 	output_files_sort(edits);

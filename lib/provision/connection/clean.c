@@ -146,6 +146,7 @@ static const char cache_rules[] =
 	"in_cache() { case $n in\n"
 	"bin | data | origins | digests | links | leases | python | runs) each \"$f\" in_$n ;;\n"
 	"inputs | saved) each \"$f\" in_$n ;;\n"
+	"times) each \"$f\" in_links ;;\n"
 	"paths.lock) is_held \"$f\" || drop ;;\n"
 	"work | environments) each \"$f\" in_$n && { each \"$f\" work_lock || :; } ;;\n"
 	"*) false ;; esac; }\n";
