@@ -222,9 +222,11 @@ static int claim(struct store_file *file, struct error *err)
 	}
 	file->partial = fd;
 	file->held = (uint64_t)opened.st_size;
-	if (file->held > file->bytes)
+	if (file->held > file->bytes) {
 		discard(file);
-	else if (find_complete(file) && unlink(file->partial_path) == 0)
+		return watch_writer(file, &opened, err); /* its removal may keep failing */
+	}
+	if (find_complete(file) && unlink(file->partial_path) == 0)
 		unclaim(file);
 	return 0;
 }
@@ -236,6 +238,8 @@ int cache_store_claim(struct cache_store *store, struct error *err)
 	for (size_t i = 0; i < store->count; i++) {
 		struct store_file *file = &store->files[i];
 
+		if (file->is_received)
+			continue;
 		if (file->partial < 0 && !find_complete(file) && file->is_wanted &&
 		    claimed < CLAIMS && claim(file, err) < 0)
 			return -1;
@@ -343,6 +347,9 @@ static int fail_to_write(struct store_file *file, struct error *err)
 	struct statvfs disk = { 0 };
 
 	discard(file);
+	if (reason != ENOSPC && reason != EDQUOT)
+		return error_set(err, "cannot write '%s': %s; " CACHE_ADVICE, file->path,
+				 strerror(reason));
 	statvfs(folder, &disk);
 	return error_set(err,
 			 "cannot write '%s': %s; it needs %llu bytes, but only %llu are free; free "
@@ -364,6 +371,15 @@ int store_file_append(struct store_file *file, const void *bytes, size_t length,
 	return 0;
 }
 
+/* Without locks between hosts, another writer of the partial file may have renamed it. */
+static bool is_renamed(const struct store_file *file)
+{
+	struct stat opened, named;
+
+	return errno == ENOENT && fstat(file->partial, &opened) == 0 &&
+	       stat(file->path, &named) == 0 && named.st_ino == opened.st_ino;
+}
+
 static int publish(const struct store_file *file)
 {
 	uint64_t time_ns = snapshot_time(file->digest) * COPY_TIME_SECOND;
@@ -371,8 +387,9 @@ static int publish(const struct store_file *file)
 	if (file->dated && file_exists(file->path))
 		chmod(file->partial_path, 0600 | CACHE_WRITTEN);
 	/* A backup, unlike an upload, cannot be repeated after a power failure. */
-	if ((!file->origin[0] && fdatasync(file->partial) < 0) ||
-	    rename(file->partial_path, file->path) < 0)
+	if (!file->origin[0] && fdatasync(file->partial) < 0)
+		return -1;
+	if (rename(file->partial_path, file->path) < 0 && !is_renamed(file))
 		return -1;
 	return file->dated ? copy_time_set(file->path, time_ns) : 0;
 }
@@ -392,7 +409,7 @@ int store_file_verify(struct store_file *file, struct error *err)
 	}
 	if (!file->complete && publish(file) < 0 && !find_complete(file))
 		return fail_to_write(file, err);
-	file->complete = true;
+	file->complete = file->is_received = true;
 	unclaim(file);
 	return 1;
 }

@@ -24,7 +24,8 @@ struct store_file {
 	uint64_t bytes;
 	_Atomic uint64_t held; /* bytes received so far; read by other threads */
 	bool complete;
-	bool is_wanted; /* otherwise it is only served, if it exists */
+	bool is_received; /* this process has verified it, and never asks for it again */
+	bool is_wanted;	  /* otherwise it is only served, if it exists */
 	bool dated; /* programs may write to it, so it counts only while it has its snapshot_time */
 	struct digest *sum; /* running digest, if this claim wrote all held bytes; else NULL */
 	atomic_int partial; /* descriptor of the partial file, if this process locked it; or -1 */

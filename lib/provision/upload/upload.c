@@ -39,6 +39,7 @@ struct target {
 	struct rounds *rounds;
 	struct upload_agent agent; /* without a peer: the host takes no part */
 	unsigned strikes;
+	size_t restarts; /* after a lost claim or a damaged partial file */
 	struct upload_feed *feed;
 	uint64_t held, bytes; /* of this round's files */
 };
@@ -418,8 +419,13 @@ static bool has_succeeded(const struct target *target)
 	return target->agent.peer && !json_get(target->agent.reply, "problem");
 }
 
-/* Every failure removes a host or an edge, or follows from one that does, so the rounds end. A
- * wrong digest removes the partial file, which may have been the damaged part. */
+static bool may_restart(struct target *target)
+{
+	return target->restarts++ < STRIKES * target->rounds->upload->files->count;
+}
+
+/* Every failure uses up a host, an edge or a restart, or follows from one that does, so the rounds
+ * end. A wrong digest removes the partial file, which may have been the damaged part. */
 static void judge(struct rounds *rounds, size_t host)
 {
 	struct target *target = &rounds->targets[host];
@@ -428,9 +434,12 @@ static void judge(struct rounds *rounds, size_t host)
 	size_t parent = rounds->tree.nodes[host].parent;
 	struct error err;
 
-	if (!problem || !kind || parent == UPLOAD_NONE || strcmp(kind, "claim") == 0)
+	if (!problem || !kind || parent == UPLOAD_NONE)
 		return;
-	if (parent != UPLOAD_USER) {
+	if (strcmp(kind, "claim") == 0) {
+		if (may_restart(target))
+			return;
+	} else if (parent != UPLOAD_USER) {
 		if (strcmp(kind, "connect") != 0 && !has_succeeded(&rounds->targets[parent]))
 			return;
 		upload_tree_cut(&rounds->tree, parent, host);
@@ -441,7 +450,7 @@ static void judge(struct rounds *rounds, size_t host)
 	}
 	if (strcmp(kind, "digest") == 0) {
 		find_changed(rounds);
-		if (rounds->changed || target->held > 0)
+		if (rounds->changed || (target->held > 0 && may_restart(target)))
 			return;
 	}
 	error_set(&err, "%s: %s; run again to resume the upload", name_of(rounds, host), problem);
