@@ -29,7 +29,7 @@
 #define STAGED	  ".dstrain-staged" /* a directory with its files, named by version_path */
 #define PART	  ".part"	    /* the suffix of those that are not verified yet */
 
-enum { TAIL_BYTES = 4096 };
+enum { TAIL_BYTES = 4096, RETRIES = 3 };
 
 /* One round of a copy. */
 struct round {
@@ -454,7 +454,7 @@ static int receive_round(struct round *round, struct error *err)
 	if (received != round->wanted.count) {
 		error_set(err, "the files changed while they were being sent");
 		run_file_remove(mirror->root, begun);
-		return 1;
+		return mirror->is_final && ++mirror->failures > RETRIES ? -1 : 1;
 	}
 	if (differs && (output_move(mirror->root, begun, ARRIVED, err) < 0 ||
 			mirror_commit(mirror->root, err) < 0))

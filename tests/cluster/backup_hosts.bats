@@ -115,6 +115,18 @@ bytes() { # rx|tx HOST
 	(cd run/outputs && sha256sum -c out/sum)
 }
 
+@test "SIGTERM ends the last copy after the grace period" {
+	lab rate ctl 500kbit
+	begin_command -H h1 --grace 0.1s -- sh work.sh 0
+	until_true grep -q 'copying the results' said
+	kill -TERM "$pid"
+	wait "$pid" || true
+	grep 'the copy was interrupted' said
+	lab rate ctl none
+	user resume run
+	(cd run/outputs && sha256sum -c out/sum)
+}
+
 @test "a deleted directory removes no copy, and a directory may become a link" {
 	echo 'mkdir out; echo 1 >out/best.pt; until rm /tmp/seen 2>/dev/null; do sleep 0.05; done; eval "$1"' >work.sh
 	for ending in 'rm -r "$PWD"' 'rm -r out' 'mv out final; ln -s final out'; do

@@ -95,6 +95,7 @@ struct outputs *train_outputs_new(struct train *train)
 				       .directory = train->snapshot.source.directory,
 				       .work_id = train->files.workdir.id,
 				       .every_s = params->outputs_s,
+				       .grace_s = train->flags->grace_s,
 				       .width = train->flags->fanout,
 				       .files = &train->files,
 				       .coordinator = train->coordinator,

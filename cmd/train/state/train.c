@@ -81,6 +81,7 @@ static void describe_stores(struct train *train)
 	stores->env.run_dir = train->rundir.path;
 	stores->env.files = &train->files;
 	stores->env.width = train->flags->fanout;
+	stores->env.grace_s = train->flags->grace_s;
 	stores->env.alerts = &train->alerts;
 	stores->env.resumes |= train->load->recorded;
 	stores->keep = train->load->job.params.checkpoint_keep;

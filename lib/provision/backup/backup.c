@@ -28,6 +28,7 @@
 #define RETRY_S	 2.0
 #define SLOW_S	 2.0  /* duration of the last copy after which it is announced */
 #define OUTAGE_S 60.0 /* that the last copy outlasts */
+#define GRACE_S	 30.0 /* without --grace */
 #define COST	 0.2  /* share of the steps that copies may cost */
 
 enum { RETRIES = 3 };
@@ -37,6 +38,7 @@ struct backup *backup_new(const struct backup_env *env)
 	struct backup *backup = xcalloc(1, sizeof(*backup));
 
 	backup->env = *env;
+	backup->env.grace_s = env->grace_s > 0 ? env->grace_s : GRACE_S;
 	backup->garbage = json_object_new();
 	pthread_mutex_init(&backup->surveying, NULL);
 	pthread_mutex_init(&backup->lock, NULL);
@@ -70,6 +72,33 @@ static double pause_factor(const struct backup *backup)
 		    0);
 }
 
+static size_t count_copies(const struct backup_copier *copier, const struct output_files *files)
+{
+	const struct backup *backup = copier->backup;
+	size_t count = 0;
+
+	for (size_t i = 0; i < files->count; i++)
+		count += copier == &backup->near
+				 ? backup_holders(backup, &files->entries[i], NULL)
+				 : catalog_is_home(&backup->catalog, &files->entries[i]);
+	return count;
+}
+
+static void check_progress(struct backup_copier *copier, bool has_stalled)
+{
+	const struct backup *backup = copier->backup;
+
+	copier->stalls = has_stalled ? copier->stalls + 1 : 0;
+	if (copier->stalls <= RETRIES)
+		return;
+	copier->abandoned = copier->number;
+	copier->failures = copier->stalls;
+	error_set(&copier->problem,
+		  "files keep changing or vanishing after they are copied to %s; check for other "
+		  "programs that modify them, and for names that differ only in case",
+		  copier == &backup->near ? "a second host" : "the run directory");
+}
+
 /* A generation that has failed is tried again, so that its partial files are of use. */
 static void copy_once(struct backup *backup, struct backup_copier *copier)
 {
@@ -77,12 +106,16 @@ static void copy_once(struct backup *backup, struct backup_copier *copier)
 	SCOPED(output_files_release) struct output_files files = { 0 };
 	double began = clock_now();
 	struct error err = { 0 };
+	size_t copies = 0;
 	int status = 0;
 
 	while (it && !(it->is_surveyed && it->is_whole)) /* generations may outpace the surveys */
 		it = it == backup->catalog.entries ? NULL : it - 1;
+	if (it && it->number == copier->abandoned)
+		return;
 	if (it) {
 		files = backup_available(backup, it);
+		copies = count_copies(copier, &files);
 		copier->number = it->number;
 		copier->is_moving = true;
 		status = (copier == &backup->near ? backup_copy_near
@@ -106,6 +139,8 @@ static void copy_once(struct backup *backup, struct backup_copier *copier)
 		backup_refresh(backup);
 		pthread_mutex_lock(&backup->lock);
 	}
+	if (status >= 0)
+		check_progress(copier, status > 0 && count_copies(copier, &files) <= copies);
 	if (status >= 0 || err.kind == ERROR_WRITE || copier->failures > RETRIES)
 		copier->number = 0;
 }
@@ -524,9 +559,11 @@ int backup_finish(struct backup *backup, enum backup_end end, double deadline,
 	control_handlers(server,
 			 &(struct control_handlers){ report_status, stop_by_server, &finish });
 	for (status = start_copiers(backup, err); status == 0; clock_sleep(LOOK_S)) {
+		int signal = stop_take();
+
 		control_server_poll(server);
-		if (stop_take() == SIGINT)
-			finish.deadline = 0;
+		if (signal)
+			stop_by_server(&finish, backup->env.grace_s, signal == SIGINT);
 		show_progress(&finish);
 		pthread_mutex_lock(&backup->lock);
 		status = check_finish(&finish, err);

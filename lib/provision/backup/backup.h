@@ -56,7 +56,7 @@ enum backup_end {
 };
 
 /* Waits with progress while serving `server`, which may be NULL. Ctrl-C, `stop --now` or the
- * deadline ends the wait. */
+ * deadline ends the wait, as does another signal after the grace period. */
 int backup_finish(struct backup *backup, enum backup_end end, double deadline,
 		  struct control_server *server, struct error *err);
 /* Then lists the files of the run directory that a coordinator can fetch from hosts, as GONE. */

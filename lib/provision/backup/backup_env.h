@@ -29,6 +29,7 @@ struct backup_env {
 	const struct provision_files *files; /* for links and ports; may be NULL */
 	const char *coordinator;	     /* the name of this machine if it is one, or NULL */
 	size_t width;			     /* hosts served in parallel */
+	double grace_s;			     /* --grace; 0: not given */
 	struct alerts *alerts;		     /* may be NULL */
 	/* Called on another thread after `home` has changed; may be NULL. */
 	void (*arrived)(void *arg);

@@ -85,6 +85,7 @@ struct outputs *outputs_new(const struct outputs_env *env)
 								 .files = env->files,
 								 .coordinator = env->coordinator,
 								 .width = env->width,
+								 .grace_s = env->grace_s,
 								 .alerts = env->alerts,
 								 .resumes = env->resumes });
 	outputs->home = path_join(env->run_dir, RUNDIR_OUTPUTS);

@@ -37,6 +37,7 @@ struct outputs_env {
 	const char *directory;		     /* of the program on this machine */
 	const char *work_id;		     /* see workdir.h */
 	double every_s;			     /* interval of collections; 0: only at the end */
+	double grace_s;			     /* --grace; 0: not given */
 	size_t width;			     /* hosts served in parallel */
 	struct alerts *alerts;		     /* may be NULL */
 	const struct provision_files *files; /* this and the next: see struct backup_env */
