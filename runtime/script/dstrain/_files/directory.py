@@ -237,8 +237,7 @@ class SharedDirectory:
         parent = os.path.dirname(self._path(name))
         latest = max(posix.stat(parent).st_mtime_ns, time_ns)
         yield self._path(name)
-        with contextlib.suppress(PermissionError):
-            posix.utime(parent, ns=(latest, latest))
+        transfer.set_time(parent, latest)
         if name not in self._aside:
             self._watcher.accept(name)
         self._placed[name] = stamp(self._watcher.status(self._aside.get(name, name)))
@@ -265,7 +264,7 @@ class SharedDirectory:
         if stamp(self._watcher.status(name)) != 0:
             with self._changing(name, time_ns) as path:
                 posix.mkdir(path)
-                posix.utime(path, ns=(time_ns, time_ns))
+                transfer.set_time(path, time_ns)
 
     def _place(self, owner: int, entry: Entry) -> None:
         name = entry.name
@@ -283,8 +282,8 @@ class SharedDirectory:
                 posix.unlink(self._temporary)
             posix.symlink(target, self._temporary)
             if entry.kind == LINK:
-                posix.utime(self._temporary, ns=(entry.time_ns,) * 2, follow_symlinks=False)
-                self._list_received(name, entry.time_ns)
+                transfer.set_time(self._temporary, entry.time_ns)
+                self._list_received(name)
             posix.rename(self._temporary, path)
         self._disown(name)
         if entry.kind != LINK:
@@ -391,7 +390,7 @@ class SharedDirectory:
                 elif not self._is_placed(name):  # the script has overwritten it meanwhile
                     del self._pending[name]
                 elif result:
-                    self._install(name, result.time_ns)
+                    self._install(name)
                 else:
                     self._remove(name)
                     if patient:
@@ -402,14 +401,15 @@ class SharedDirectory:
             posix.unlink(self._temporary)
         return problem
 
-    def _list_received(self, name: str, time_ns: int) -> None:
+    def _list_received(self, name: str) -> None:
         """The list of received files tells the collector of outputs who wrote them."""
+        time_ns = posix.lstat(self._temporary).st_mtime_ns
         flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
         with open(posix.open(self._path(".dstrain-received"), flags, 0o600), "wb") as received:
             received.write(os.fsencode(f"{time_ns} {name}\n"))
 
-    def _install(self, name: str, time_ns: int) -> None:
-        self._list_received(name, time_ns)
+    def _install(self, name: str) -> None:
+        self._list_received(name)
         with self._changing(name) as path:
             posix.rename(self._temporary, path)
         del self._pending[name]

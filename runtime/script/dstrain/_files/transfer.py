@@ -6,6 +6,7 @@ collective and after the script has ended, when Python cannot start threads.
 
 from __future__ import annotations
 
+import contextlib
 import io
 import itertools
 import json
@@ -140,6 +141,12 @@ def serve(port: Port, send_file: Callable[[Stream, str, bool], Result]) -> None:
             return
 
 
+def set_time(path: str, time_ns: int) -> None:
+    """Some file systems refuse a new modification time."""
+    with contextlib.suppress(OSError):
+        posix.utime(path, ns=(time_ns, time_ns), follow_symlinks=False)
+
+
 def _receive(stream: Stream, path: str) -> Result:
     """Takes all blocks from the stream, even if they cannot be written."""
     item = stream.read()
@@ -150,7 +157,7 @@ def _receive(stream: Stream, path: str) -> Result:
                 item = stream.read()
         if isinstance(item, Sent):
             posix.chmod(path, item.mode & 0o777)
-            posix.utime(path, ns=(item.time_ns, item.time_ns))
+            set_time(path, item.time_ns)
         return item
     except ConnectionError:
         raise
