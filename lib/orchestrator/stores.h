@@ -16,6 +16,7 @@ struct restore;
 struct supervise;
 
 enum { STORES_LEAST_BYTES = 1 << 19 }; /* smaller checkpoints are sent directly */
+enum { STORES_MOST_KEPT = 3 };	       /* the default of checkpoint.keep */
 
 /* Zeroed is valid. The caller sets the first block, and in `env` whatever describes the run. */
 struct stores {

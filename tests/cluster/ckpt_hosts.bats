@@ -102,6 +102,16 @@ assert_as_local() { # STEP
 	diff -r -x manifest.json -x shared.safetensors -x 'rank-*' {run,alone}/checkpoints
 }
 
+@test "all checkpoints arrive if more than three are kept, also after a stop that used the stores" {
+	begin run 1 --set fault.compute=50ms
+	stop_run
+	flags=(--quiet --set train.steps=$((step + 5)) --set checkpoint.every=1 --set checkpoint.keep=4)
+	user resume run "${flags[@]}"
+	"$DSTRAIN" run recipe.yaml --hosts local:2 --run-dir alone "${flags[@]}"
+	assert_equal "$(find run/checkpoints -name model.safetensors | wc -l)" 4
+	diff -r -x manifest.json -x shared.safetensors {run,alone}/checkpoints
+}
+
 @test "a host whose disk is full sends and receives its files directly" {
 	lab exec h1 sh -c 'cd /root/.cache/dstrain; mkdir -p saved; mount -t tmpfs -o size=1500k none saved'
 	begin run 4 --set fault.compute=50ms

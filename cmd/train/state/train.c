@@ -63,11 +63,13 @@ bool train_is_amended(const struct train *train)
 }
 
 /* A store takes whole files that any host may see. Only jobs that could be elastic can do without
- * the ranks' own state. */
+ * the ranks' own state. Stores skip checkpoints, so they do not suit a run that keeps many. */
 bool train_uses_stores(const struct train *train)
 {
 	const struct job *job = &train->load->job;
 
+	if (job->params.checkpoint_keep > STORES_MOST_KEPT)
+		return false;
 	return (train_is_remote(train) || train->stores.sessions) &&
 	       roles[train->role].uses_stores && !job_has_program(job) &&
 	       !(job_features(job) & (FEATURES_PARALLEL | FEATURE(ON_HOSTS) | FEATURE(PRIVATE))) &&
