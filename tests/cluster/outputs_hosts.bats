@@ -87,7 +87,7 @@ copies() {
 	assert_equal "$(grep -h found run/logs/rank-*.log)" $'found new new new 0 1 2\nfound new new new 0 1 2'
 }
 
-@test "the limit exempts the newest checkpoint and the final model, and prefers other models" {
+@test "a limit holds and prefers models, but a run of 0.5.0 keeps its exemptions" {
 	cat >work.sh <<-'END'
 		[ ! -e step-2 ] || echo found $(ls */*)
 		[ $RANK = 0 ] && [ ! -e step-2 ] || exit 0
@@ -98,6 +98,10 @@ copies() {
 		done
 	END
 	run -0 user run --launch -H hosts.yaml --run-dir run --set outputs_limit=999 -- sh work.sh
+	assert_line --regexp "warning: h1: 6 files .* did not fit within outputs_limit"
+	assert [ ! -e run/outputs/final ]
+	printf '\4' | dd of=run/work/outputs conv=notrunc # the record's version
+	run -0 user resume run
 	assert_line --regexp "warning: h1: 2 files .* did not fit within outputs_limit .* remain in '/root/.cache/"
 	assert_equal "$(sed 's|:.*/| |' run/outputs.left)" $'h1 data\nh1 a.pt'
 	run -0 user resume run

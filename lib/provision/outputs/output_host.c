@@ -20,7 +20,7 @@
 #define OUTSIDE_S 20.0
 #define RECORD	  RUNDIR_WORK "/outputs"
 
-enum { RECORD_VERSION = 4 };
+enum { EXEMPTING_VERSION = 4, RECORD_VERSION = 5 }; /* they have the same fields */
 
 /* A restored file has another time than its copy if the host's file system rounds it. */
 static void take_listing(struct output_host *host, const struct output_files *copies)
@@ -197,7 +197,7 @@ void output_round_save(const struct output_round *round)
 	SCOPED_BUF struct buf bytes = { 0 };
 	struct error err;
 
-	wire_put_u32(&bytes, RECORD_VERSION);
+	wire_put_u32(&bytes, round->exempts ? EXEMPTING_VERSION : RECORD_VERSION);
 	wire_put_text(&bytes, round->complete ? patterns : "");
 	wire_put_u64(&bytes, round->local.since_ns);
 	wire_put_u64(&bytes, round->local.until_ns);
@@ -230,6 +230,7 @@ void output_round_load(struct output_round *round)
 	wire = wire_reader(buf_text(&bytes), bytes.length);
 	version = wire_get_u32(&wire);
 	wire.failed |= version < 2 || version > RECORD_VERSION;
+	round->exempts = version == EXEMPTING_VERSION;
 	collected = wire_get_text(&wire);
 	if (version > 2) {
 		round->local.since_ns = wire_get_u64(&wire);

@@ -43,6 +43,7 @@ struct output_round {
 	const char *run_dir;
 	const struct opt_texts *patterns, *command;
 	uint64_t limit; /* bytes; nonzero if and only if there are no patterns */
+	bool exempts;	/* the run is of 0.5.0, where no limit applied to the newest models */
 	struct output_local local;
 	size_t width;		   /* hosts served in parallel */
 	struct output_host *hosts; /* [count], in rank order; those without a session are skipped */

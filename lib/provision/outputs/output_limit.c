@@ -18,7 +18,9 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
-#define SAVE_NS 3600000000000 /* longest duration of one save */
+#define SAVE_NS	      3600000000000	   /* longest duration of one save */
+#define DEFAULT_LIMIT (UINT64_C(10) << 30) /* a stored recipe does not show whether it was given \
+					    */
 
 enum { MOST_FILES = 10000, MODEL_FILES = 1000 };
 
@@ -111,7 +113,8 @@ void output_limit_apply(const struct output_round *round, const struct output_fi
 	size_t count = 0, places = MOST_FILES, exempt = 0;
 	uint64_t room = round->limit;
 
-	find_newest(newest, state);
+	if (round->limit == DEFAULT_LIMIT || round->exempts)
+		find_newest(newest, state);
 	for (size_t i = 0; i < round->count; i++) {
 		for (size_t k = 0; k < round->hosts[i].listed.count; k++) {
 			struct output_file *file = &round->hosts[i].listed.entries[k];

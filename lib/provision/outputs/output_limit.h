@@ -8,7 +8,7 @@ struct output_round;
 
 /* Marks the listed files that do not fit as LEFT instead of WANTED. Those that have `copies`
  * compete with the new ones. Models come first, and among equals the newest. The newest checkpoint
- * and model of `state`, the files of all hosts, do not count. */
+ * and model of `state`, the files of all hosts, do not count towards the default limit. */
 void output_limit_apply(const struct output_round *round, const struct output_files *copies,
 			const struct output_files *state);
 /* Warns about the files that are left, and lists them in the run directory. Needs the sessions. */
