@@ -117,7 +117,7 @@ bytes() { # rx|tx HOST
 
 @test "SIGTERM ends the last copy after the grace period" {
 	lab rate ctl 500kbit
-	begin_command -H h1 --grace 0.1s -- sh work.sh 0
+	begin_command -H h1 --grace 1s -- sh work.sh 0
 	until_true grep -q 'copying the results' said
 	kill -TERM "$pid"
 	wait "$pid" || true

@@ -61,6 +61,7 @@ make_inputs() {
 	assert_equal "$(cat run/outputs/model.pt)" 1
 }
 
+# bats test_tags=extended
 @test "a large checkpoint arrives from the hosts' stores" {
 	on_share run recipe.yaml -H hosts.yaml --run-dir run --set train.steps=2 --set 'model.hidden=[8192]'
 	"$DSTRAIN" ckpt verify run/checkpoints/step-2

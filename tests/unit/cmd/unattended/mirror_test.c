@@ -24,7 +24,8 @@ struct link {
 };
 
 static size_t carried; /* by all rounds of a test */
-static bool is_second_host;
+static bool is_second_host, is_final;
+static unsigned failures; /* as if all rounds used one connection */
 
 static void *run_source(void *arg)
 {
@@ -72,7 +73,10 @@ static int pull(size_t limit)
 	mirror_select(&mirror, MIRROR_ALL);
 	pthread_create(&source, NULL, run_source, &link);
 	pthread_create(&carrier, NULL, run_link, &link);
+	mirror.is_final = is_final;
+	mirror.failures = failures;
 	status = mirror_receive(&mirror, &err);
+	failures = mirror.failures;
 	close(link.copy[1]);
 	pthread_join(source, NULL);
 	pthread_join(carrier, NULL);
@@ -112,7 +116,7 @@ static int copy_first_generation(void **state)
 {
 	(void)state;
 	SHELL("rm -rf source copy first; mkdir -p source/work copy");
-	is_second_host = false;
+	is_second_host = is_final = false;
 	save(1);
 	assert_int_equal(pull(ALL), 0);
 	SHELL(SAME " && cp -a copy/outputs first");
@@ -147,6 +151,18 @@ static void a_damaged_beginning_is_sent_again(void **state)
 	SHELL("diff -r first copy/outputs");
 	assert_int_equal(pull(ALL), 0);
 	SHELL(SAME);
+}
+
+static void rounds_from_a_final_source_do_not_fail_for_ever(void **state)
+{
+	(void)state;
+	is_final = true;
+	for (int round = 1; round <= 4; round++) {
+		save(1 + round);
+		assert_int_equal(pull(FILE_BYTES / 2), -1);
+		SHELL("for f in copy/.dstrain-staged/*.part; do echo damaged 1<>$f; done");
+		assert_int_equal(pull(ALL), round < 4 ? 1 : -1);
+	}
 }
 
 static void a_generation_that_has_vanished_is_skipped(void **state)
@@ -226,6 +242,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_generation_arrives_whole_over_a_link_that_drops_after_each_save),
 		TEST(a_damaged_beginning_is_sent_again),
+		TEST(rounds_from_a_final_source_do_not_fail_for_ever),
 		TEST(a_generation_that_has_vanished_is_skipped),
 		TEST(an_interrupted_commit_is_finished_without_the_source),
 		TEST(files_that_the_source_has_lost_stay),
