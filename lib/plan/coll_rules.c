@@ -43,7 +43,7 @@ size_t coll_cost_segment(const struct coll_cost *cost)
 /* Each edge delays the sum by one segment, so a vector needs many. */
 size_t coll_cost_tree_segment(size_t bytes)
 {
-	const size_t unit = 4 << 10, segments = 128;
+	const size_t unit = 4 << 10, segments = 64;
 
 	return numbers_min(bytes,
 			   numbers_min((bytes / segments / unit + 1) * unit, COST_SEGMENT_MAX));

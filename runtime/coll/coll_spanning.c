@@ -57,11 +57,26 @@ static void post_receives(const struct tree_pass *pass, struct coll_lane *in, fl
 	}
 }
 
+static void post_sends(const struct tree_pass *pass, struct coll_lane *out, size_t k, size_t width)
+{
+	size_t bytes = numbers_min(width, pass->count - k * width) * sizeof(float);
+
+	for (size_t i = 0; i < pass->to.count; i++)
+		net_post_send(pass->call->net, pass->to.ranks[i],
+			      tag_of(pass, pass->to.ranks[i], k), pass->x + k * width, bytes,
+			      coll_lane_next(out));
+}
+
+static size_t width_of(const struct tree_pass *pass)
+{
+	return coll_cost_tree_segment(pass->count * sizeof(float)) / sizeof(float);
+}
+
 static int run_pass(void *arg, size_t job, struct error *err)
 {
 	const struct tree_pass *pass = arg;
 	struct net *net = pass->call->net;
-	size_t width = coll_cost_tree_segment(pass->count * sizeof(float)) / sizeof(float);
+	size_t width = width_of(pass);
 	size_t segments = slice_pieces(pass->count, width);
 	size_t depth = coll_depth(pass->call->group, width * sizeof(float), segments);
 	struct coll_lane lanes[] = { coll_lane_new(depth * pass->from.count),
@@ -82,19 +97,50 @@ static int run_pass(void *arg, size_t job, struct error *err)
 			cpu_add(x, scratch + i % in->capacity * width, count);
 		if (status == 0 && k >= depth)
 			status = coll_lane_wait(net, out, pass->to.count, err);
-		for (size_t i = 0; i < pass->to.count && status == 0; i++)
-			net_post_send(net, pass->to.ranks[i], tag_of(pass, pass->to.ranks[i], k), x,
-				      count * sizeof(*x), coll_lane_next(out));
+		if (status == 0)
+			post_sends(pass, out, k, width);
 	}
 	return coll_lanes_end(net, lanes, ARRAY_SIZE(lanes), status, err);
 }
 
-/* The sum needs its own buffer, because the transport may still hold a segment that was sent. */
-static int run_both_passes(struct tree_pass *up, struct error *err)
+static size_t height_of(const struct group *group)
 {
-	SCOPED_FREE float *sum = xmalloc(up->count * sizeof(*sum));
-	struct tree_pass down = { up->call, up->to, up->from, false, sum, up->count };
-	struct background *thread = background_new(run_pass, &down, err);
+	size_t height = 0;
+
+	for (int rank = 0; rank < group->count; rank++) {
+		size_t edges = 0;
+
+		for (int at = rank; group->parents[at] != at; at = group->parents[at])
+			edges++;
+		if (edges > height)
+			height = edges;
+	}
+	return height;
+}
+
+/* Leaves pace the tree, by staying a window ahead of the returning sums. Otherwise a fast branch
+ * would take a shared link from the segments that the root is waiting for. */
+static int run_leaf(const struct tree_pass *up, const struct tree_pass *down, struct error *err)
+{
+	const struct coll_call *call = up->call;
+	size_t width = width_of(up), segments = slice_pieces(up->count, width);
+	size_t per_edge = 2 + coll_cost_window(coll_cost_of(call->group)) / (width * sizeof(float));
+	size_t window = numbers_min(2 + per_edge * height_of(call->group), segments);
+	struct coll_lane lanes[] = { coll_lane_new(window), coll_lane_new(window) };
+	int status = 0;
+
+	for (size_t k = 0; k < segments && status == 0; k++) {
+		post_receives(down, &lanes[0], NULL, width);
+		post_sends(up, &lanes[1], k, width);
+		for (size_t i = 0; i < ARRAY_SIZE(lanes) && k + 1 >= window && status == 0; i++)
+			status = coll_lane_wait(call->net, &lanes[i], 1, err);
+	}
+	return coll_lanes_end(call->net, lanes, ARRAY_SIZE(lanes), status, err);
+}
+
+static int run_inner(struct tree_pass *up, struct tree_pass *down, struct error *err)
+{
+	struct background *thread = background_new(run_pass, down, err);
 	int status;
 
 	if (!thread) {
@@ -106,6 +152,16 @@ static int run_both_passes(struct tree_pass *up, struct error *err)
 	if (status == 0)
 		status = background_wait(thread, 1, err);
 	background_free(thread);
+	return status;
+}
+
+/* The sum needs its own buffer, because the transport may still hold a segment that was sent. */
+static int run_both_passes(struct tree_pass *up, struct error *err)
+{
+	SCOPED_FREE float *sum = xmalloc(up->count * sizeof(*sum));
+	struct tree_pass down = { up->call, up->to, up->from, false, sum, up->count };
+	int status = up->from.count ? run_inner(up, &down, err) : run_leaf(up, &down, err);
+
 	if (status == 0)
 		memcpy(up->x, sum, up->count * sizeof(*sum));
 	return status;

@@ -11,6 +11,7 @@
 #include "lib/base/draw.h"
 #include "lib/base/error.h"
 #include "lib/base/json.h"
+#include "lib/base/memory.h"
 #include "lib/plan/plan.h"
 #include "tests/support/rack_links.h"
 
@@ -489,9 +490,68 @@ static void broken_plans_are_refused(void **state)
 	}
 }
 
+static const struct plan *spanning_tree_of(const struct plan_list *list)
+{
+	for (size_t i = 0; i < list->count; i++)
+		if (list->plans[i].kind == PLAN_SPANNING_TREE)
+			return &list->plans[i];
+	fail_msg("no spanning tree");
+	return NULL;
+}
+
+static void a_spanning_tree_crosses_slow_links_once_at_any_depth(void **state)
+{
+	struct links links = racks_of((size_t[]){ 12 }, 1, 2e7, 0);
+	size_t nics = links.segment_count;
+	struct plan_env env = env_of(&links);
+	const struct plan *plan;
+	struct plan_list list;
+
+	(void)state;
+	add_port(&links, "site", 1e6, 0, 7);
+	add_port(&links, "rack", 1e6, 0, 4);
+	add_port(&links, "slow", 1e6, 1, 1);
+	add_port(&links, "lone", 1e6, 11, 1);
+	env.search_s = 0;
+	list = built(&env);
+	plan = spanning_tree_of(&list);
+	for (size_t s = nics; s < links.segment_count; s++) {
+		int flows = 0;
+
+		for (int rank = 0; rank < env.world; rank++)
+			flows += link_crosses(&links.segments[s], rank, plan->parents[rank]) +
+				 link_crosses(&links.segments[s], plan->parents[rank], rank);
+		assert_int_equal(flows, 1);
+	}
+	assert_near(plan->comm_s, 1, 0.1);
+	plan_list_release(&list);
+	links_release(&links);
+}
+
+static void stored_parents_must_form_one_tree(void **state)
+{
+	int wrong[][3] = { { 1, 2, 0 }, { 0, 1, 0 }, { 0, 2, 1 }, { 0, 0, 3 } };
+	struct plan plan = { .kind = PLAN_SPANNING_TREE, .schedule = schedule_flat(3, NULL) }, back;
+	struct error err;
+
+	(void)state;
+	for (size_t i = 0; i <= ARRAY_SIZE(wrong); i++) {
+		struct json *json;
+
+		plan.parents = i < ARRAY_SIZE(wrong) ? wrong[i] : NULL;
+		json = plan_json(&plan);
+		assert_int_equal(plan_from_json(&back, json, &err), -1);
+		assert_string_equal(err.text, "plan: 'parents' is not a tree of all ranks");
+		json_free(json);
+	}
+	schedule_release(&plan.schedule);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(a_spanning_tree_crosses_slow_links_once_at_any_depth),
+		cmocka_unit_test(stored_parents_must_form_one_tree),
 		cmocka_unit_test(plans_of_any_network_are_valid_and_no_worse_than_a_ring),
 		cmocka_unit_test(plans_of_many_ranks_per_host_are_valid),
 		cmocka_unit_test(
