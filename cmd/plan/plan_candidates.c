@@ -97,14 +97,17 @@ static void fill_table(struct table *table, const struct query *query)
 			add_candidate(table, &list->plans[i], coded);
 }
 
-/* Returns the gain of `--auto`, or NULL if it is small. Caller frees. */
+/* Returns the gain of `--auto` over the recipe, as a run reports it, or NULL if it is small. Caller
+ * frees. */
 static char *find_speedup(const struct query *query)
 {
 	const struct planning_survey *survey = &query->survey;
+	const struct plan *followed = query_followed(query);
 
 	if (survey->choices.count == 0 || query->network.links.hosts == 1)
 		return NULL;
-	return choice_speedup(&survey->choices.entries[0], plan_seconds(&survey->list.plans[0]),
+	return choice_speedup(&survey->choices.entries[0],
+			      plan_seconds(followed ? followed : &survey->list.plans[0]),
 			      WORTH_NOTE, INFINITY);
 }
 
@@ -168,7 +171,8 @@ static void print_choice(const struct query *query)
 	if (query->survey.advice)
 		query_print(query, "note: %s", query->survey.advice);
 	if (speedup)
-		query_print(query, "note: %s than this plan; add --auto for details", speedup);
+		query_print(query, "note: %s than %s; add --auto for details", speedup,
+			    followed && followed != chosen ? "the recipe" : "this plan");
 	if (query->common->quiet)
 		return;
 	if (query->all)

@@ -20,6 +20,7 @@ enum { LEAST_STEPS = 3 };
 /* Sums over the interval. */
 struct waiting_rank {
 	double step_s, busy_s, comm_s, bytes, samples;
+	double speed; /* most samples per busy second in any step */
 };
 
 struct waiting {
@@ -83,6 +84,8 @@ bool waiting_add(struct waiting *waiting, const struct control_step *parts)
 		rank->comm_s += parts[i].comm_s;
 		rank->bytes += (double)parts[i].traffic.payload;
 		rank->samples += (double)parts[i].count;
+		if (busy_s > 0)
+			rank->speed = fmax(rank->speed, (double)parts[i].count / busy_s);
 		slowest_s = fmax(slowest_s, busy_s);
 		communicated |= parts[i].traffic.payload > 0;
 	}
@@ -131,8 +134,9 @@ static void init_equal_links(struct links *links, size_t hosts, double bytes_per
 	}
 }
 
-/* Returns each rank's busy time per step, scaled to an equal share of the batch. Caller frees. */
-static double *compute_times(const struct waiting *waiting)
+/* Returns each rank's busy time per step, scaled to an equal share of the batch: the mean, or that
+ * of its `fastest` step. Caller frees. */
+static double *compute_times(const struct waiting *waiting, bool fastest)
 {
 	double *times = xcalloc(waiting->world, sizeof(*times)), equal = 0;
 
@@ -143,13 +147,18 @@ static double *compute_times(const struct waiting *waiting)
 
 		times[i] = rank->busy_s / waiting->steps *
 			   (rank->samples > 0 ? equal / rank->samples : 1);
+		if (fastest && rank->speed > 0)
+			times[i] = equal / waiting->steps / rank->speed;
 	}
 	return times;
 }
 
-static void search(struct choices *out, const struct waiting *waiting, struct choice_env env)
+/* Traffic disturbs the computation, which `plan` and `--auto` time without any. The fastest step is
+ * closest to their estimate, but a script's steps may differ in their work. */
+static void search(struct choices *out, const struct waiting *waiting, struct choice_env env,
+		   bool slow_links)
 {
-	SCOPED_FREE double *compute_s = compute_times(waiting);
+	SCOPED_FREE double *compute_s = compute_times(waiting, slow_links && !env.is_command);
 	SCOPED(links_release) struct links equal = { 0 };
 
 	if (!env.links) {
@@ -174,7 +183,7 @@ char *waiting_advice(const struct waiting *waiting, const struct choice_env *env
 	if (idle <= MOSTLY)
 		return NULL;
 	percent = round(100 * (slow_links ? network : idle));
-	search(&choices, waiting, *env);
+	search(&choices, waiting, *env, slow_links);
 	/* Known links limit the gain: any further waiting has another cause, such as busy CPUs. */
 	if (env->links)
 		step_s = fmin(step_s, waiting->slowest_s / waiting->steps +

@@ -100,8 +100,9 @@ static void the_gain_is_at_most_what_the_waiting_allows(void **state)
 	};
 
 	(void)state;
-	contains(advice_on(steps, &job), "75 % of their time waiting for the network; --auto would "
-					 "be about 4.0 times faster");
+	contains(advice_on(steps, &job),
+		 "75 % of their time waiting for the network; one host alone would "
+		 "be about 4.0 times faster");
 }
 
 static void ranks_that_mostly_compute_get_no_advice(void **state)
