@@ -409,6 +409,8 @@ static void suggest_exact(const struct plan_list *list, const struct job *job)
 {
 	for (const struct plan *plan = list->plans; plan < list->plans + list->count; plan++)
 		if (plan_is_allreduce(plan) && !plan->compressed && !plan->on_request) {
+			if (plan == job_choose_plan(job, list))
+				return;
 			printf("\nfor an exact plan:");
 			print_plan_flags(plan, job);
 			return;

@@ -15,7 +15,7 @@
 #include "runtime/sync/registry.h"
 
 /* Another sum changes the last digits of the results, so it must save more than the error of a
- * measurement: this fraction of a step, and this time. */
+ * measurement: this fraction of the communication, and this time per step. */
 static const double LEAST_SAVING = 0.06, LEAST_SAVING_S = 1e-3;
 
 /* The strategy that follows each kind of plan. */
@@ -118,12 +118,13 @@ static bool may_replace_auto(const struct sync_wish *wish, const struct plan *pl
 
 static const struct plan *if_clearly_faster(const struct plan *plan, const struct plan *usual)
 {
-	double saving_s = usual->step_s - plan->step_s;
+	double saving_s = usual->comm_s - plan->comm_s;
 
-	return saving_s > LEAST_SAVING * usual->step_s && saving_s > LEAST_SAVING_S ? plan : usual;
+	return saving_s > LEAST_SAVING * usual->comm_s && saving_s > LEAST_SAVING_S ? plan : usual;
 }
 
-/* Prefers the sum of a run without a plan, then the same sum in another order. */
+/* Prefers the sum of a run without a plan, then the same sum in another order. Ignores compute
+ * times, so that the same links always give the same bits. */
 const struct plan *sync_choose(const struct plan_list *list, const struct sync_wish *wish)
 {
 	const struct plan *usual = first_followed(list, wish), *ordered = usual, *best = usual;
@@ -133,7 +134,7 @@ const struct plan *sync_choose(const struct plan_list *list, const struct sync_w
 	for (const struct plan *plan = list->plans; plan < list->plans + list->count; plan++) {
 		if (plan->automatic && plan->compressed == usual->compressed && !plan->on_request)
 			ordered = plan;
-		if (may_replace_auto(wish, plan) && plan->step_s < best->step_s)
+		if (may_replace_auto(wish, plan) && plan->comm_s < best->comm_s)
 			best = plan;
 	}
 	return if_clearly_faster(best, if_clearly_faster(ordered, usual));

@@ -111,3 +111,19 @@ emulated() { # [FLAGS]
 	assert_line --regexp '^plan +local_sgd$'
 	assert_line --regexp '^step .* measured, not predicted$'
 }
+
+@test "default bsp runs the sum that plan prints, and resumes with the same bits" {
+	printf 'nic: 200mbit\nhosts: 5\noverrides: {h2: {nic: 10mbit}}\n' >net.yaml
+	local flags=(--links net.yaml --set model.hidden=1000)
+	run -0 ./dstrain plan recipe.yaml "${flags[@]}" --compute 1ms
+	assert_line --regexp '^(the recipe runs|chosen): spanning_tree'
+	emulated "${flags[@]}" --run-dir whole
+	assert_equal "$(json whole/plan.json 'it["kind"], 1 in it["parents"]')" "('spanning_tree', False)"
+	emulated "${flags[@]}" --set train.steps=2
+	./dstrain resume run --set train.steps=4
+	cmp {run,whole}/model.safetensors
+	emulated "${flags[@]}" --run-dir given --set sync.order=given
+	emulated --links none --set model.hidden=1000 --run-dir unplanned
+	cmp {given,unplanned}/model.safetensors
+	run -1 cmp {given,whole}/model.safetensors
+}

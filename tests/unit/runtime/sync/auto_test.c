@@ -122,6 +122,41 @@ static void a_given_order_follows_no_other(void **state)
 		schedule_release(&plans[i].schedule);
 }
 
+static void the_default_changes_its_sum_only_for_a_clear_gain(void **state)
+{
+	struct plan plans[] = { plan_of(PLAN_SPANNING_TREE, planned), plan_of(PLAN_RING, planned),
+				plan_of(PLAN_RING, NULL) };
+	struct plan_list list = { .plans = plans, .count = ARRAY_SIZE(plans) };
+	static const struct {
+		const char *sync;
+		double comm_s[3];
+		int chosen;
+	} cases[] = {
+		{ "bsp", { 1, 2, 4 }, 0 },
+		{ "local_sgd", { 1, 2, 4 }, 0 },
+		{ "bsp", { 1.95, 2, 4 }, 1 },
+		{ "bsp", { 3.85, 3.9, 4 }, 2 },
+		{ "bsp", { 1e-4, 2e-4, 4e-4 }, 2 },
+		{ "bsp\ncompress: qsgd", { 1, 2, 4 }, 1 },
+		{ "{order: planned}", { 1, 2, 4 }, 1 },
+		{ "{order: given}", { 1, 2, 4 }, 2 },
+		{ "{allreduce: ring}", { 1, 2, 4 }, 2 },
+		{ "bsp\nversion: 1", { 1, 2, 4 }, 2 },
+		{ "bsp\nparallel: {shard: optimizer}", { 1, 2, 4 }, 2 },
+		{ "dpsgd", { 1, 2, 4 }, 2 },
+	};
+
+	(void)state;
+	plans[2].on_request = true;
+	for (size_t c = 0; c < ARRAY_SIZE(cases); c++) {
+		for (size_t i = 0; i < list.count; i++)
+			plans[i].comm_s = cases[c].comm_s[i];
+		assert_ptr_equal(choice(cases[c].sync, &list), &plans[cases[c].chosen]);
+	}
+	for (size_t i = 0; i < list.count; i++)
+		schedule_release(&plans[i].schedule);
+}
+
 static void groups_are_for_the_strategy_that_has_them(void **state)
 {
 	struct plan plans[] = { plan_of(PLAN_DS_SYNC, NULL), plan_of(PLAN_RING, NULL) };
@@ -244,6 +279,7 @@ int main(void)
 		cmocka_unit_test(a_recipe_follows_the_first_plan_of_its_kind),
 		cmocka_unit_test(the_default_allreduce_follows_the_plan_that_ranks_would_choose),
 		cmocka_unit_test(a_given_order_follows_no_other),
+		cmocka_unit_test(the_default_changes_its_sum_only_for_a_clear_gain),
 		cmocka_unit_test(groups_are_for_the_strategy_that_has_them),
 		cmocka_unit_test(what_is_to_travel_is_the_recipes_unless_the_plan_chooses),
 		cmocka_unit_test(what_the_plan_does_not_keep_is_not_compressed),
