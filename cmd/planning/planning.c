@@ -106,8 +106,7 @@ static char *reason(const struct plan_list *list, const struct plan *chosen, con
 	return buf_take(&text);
 }
 
-/* True if the user has asked for neither a plan nor links. */
-static bool is_unrequested(const struct job *job)
+bool planning_is_optional(const struct job *job)
 {
 	return job_prefers_plan(job) && !job_wants_plan(job) &&
 	       strcmp(job->plan.links, "auto") == 0;
@@ -206,7 +205,7 @@ static int choose_from(struct planning *out, struct plan *plan, struct job_load 
 	if (!planning_predicts(chosen, job))
 		json_add_text(out->record, "strategy", job->sync.entry->name);
 	json_add_count(out->record, "parameters", out->count);
-	if (!isnan(chosen->step_s) && !is_unrequested(job))
+	if (!isnan(chosen->step_s) && !planning_is_optional(job))
 		explain_compression(out, job, list, chosen);
 	if (out->compression)
 		json_add_text(out->record, "compression", out->compression);
@@ -253,12 +252,12 @@ int planning_choose(struct planning *out, struct plan *plan, struct workload *wo
 		job_plan_outline(load->outline, env);
 	env->search_s = SEARCH_S;
 	env->assumes_links = true;
-	if (is_unrequested(&load->job))
+	if (planning_is_optional(&load->job))
 		env->consensus_period = 1; /* skips the search for groups */
 	workload_add_faults(workload, env);
 	if (plan_build(&list, env, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
-	if (list.unmeasured > 0 && is_unrequested(&load->job))
+	if (list.unmeasured > 0 && planning_is_optional(&load->job))
 		return give_up(out, load, "some links have no rate");
 	if (load->job.params.emulate)
 		add_emulated_compute(workload, &list);

@@ -37,6 +37,8 @@ void planning_skip(struct planning *out, struct job_load *load, const char *why)
 void planning_record_none(struct planning *out);
 /* Returns false for strategies that take only the links or the order of ranks from the plan. */
 bool planning_predicts(const struct plan *plan, const struct job *job);
+/* True if the job would use a plan, but the user has asked for neither a plan nor links. */
+bool planning_is_optional(const struct job *job);
 void planning_release(struct planning *planning);
 
 /* Replaces compress.scheme `auto` in a recipe that names its strategy, and logs the choice. The

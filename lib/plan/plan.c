@@ -93,9 +93,9 @@ struct json *plan_json(const struct plan *plan)
 		json_add_real(json, "step_factor", 1);
 	json_add_count(json, "exact_after", (uint64_t)plan->exact_after);
 	fields_add_json(json, mixing_fields, plan);
-	if (plan->network.alpha_s > 0)
+	if (plan->network.beta_s > 0)
 		fields_add_json(json, network_fields, &plan->network);
-	if (plan->inside.alpha_s > 0)
+	if (plan->inside.beta_s > 0)
 		fields_add_json(json_add_object(json, "inside"), network_fields, &plan->inside);
 	json_add(json, "schedule", schedule_json(&plan->schedule));
 	if (plan->parents) {

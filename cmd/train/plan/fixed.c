@@ -46,12 +46,6 @@ enum network_source fixed_source(const struct train *train)
 	return network_source(&env, job_wants_plan(env.job) || plans_stages(train->load));
 }
 
-static bool is_optional(const struct job *job)
-{
-	return job_prefers_plan(job) && !job_wants_plan(job) &&
-	       strcmp(job->plan.links, "auto") == 0;
-}
-
 /* Two ranks have only one order. */
 static int prepare_new(struct train *train, struct error *err)
 {
@@ -318,7 +312,7 @@ static int fixed_prepare(struct train *train, struct error *err)
 {
 	struct train_plan *plan = &train->plan;
 
-	plan->is_optional = is_optional(&train->load->job);
+	plan->is_optional = planning_is_optional(&train->load->job);
 	if (plan->is_optional && train->load->recorded && !train->begun && !replans(train))
 		plan->restored = restore_optional(train);
 	return plan->restored ? 0 : prepare_new(train, err);
@@ -331,7 +325,7 @@ static int fixed_restore(struct train *train, struct error *err)
 	if (train->elastic) /* it plans for the hosts that are there */
 		return 0;
 	json = run_file_json(train->rundir.path, RUNDIR_PLAN);
-	if (is_optional(&train->load->job) || json_get(json, "optional"))
+	if (planning_is_optional(&train->load->job) || json_get(json, "optional"))
 		return fixed_prepare(train, err);
 	if (replans(train) || was_pending(train))
 		return prepare_new(train, err);
@@ -356,7 +350,7 @@ static int fixed_adopt(struct train *train, struct error *err)
 {
 	SCOPED_JSON struct json *json = run_file_json(train->rundir.path, RUNDIR_PLAN);
 
-	train->plan.is_optional = is_optional(&train->load->job);
+	train->plan.is_optional = planning_is_optional(&train->load->job);
 	if (!train->plan.pending) {
 		train->plan.result.count = (size_t)json_get_real(json, "parameters", 0);
 		return 0;
