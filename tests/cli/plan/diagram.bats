@@ -135,18 +135,18 @@ prepare_islands() {
 
 @test "a host behind a slow link is an island of its own, at any depth" {
 	echo '{nic: 40mbit, hosts: 6, overrides: {h4: {nic: 4mbit}}}' >flat.yaml
-	run -0 "$DSTRAIN" plan --links flat.yaml --bytes 1MB
+	run -0 ./dstrain plan --links flat.yaml --bytes 1MB
 	assert_line '  7 of 8 steps  h1 h2 h3 h5 h6 | h4 (avoids the bottleneck)'
 	echo '{nic: 40mbit, uplink: 1gbit, racks: {a: 3, b: 3}, overrides: {h4: {nic: 1mbit}}}' >racks.yaml
-	run -0 "$DSTRAIN" plan --links racks.yaml --bytes 1MB
+	run -0 ./dstrain plan --links racks.yaml --bytes 1MB
 	assert_line '  7 of 8 steps  h1 h2 h3 h5 h6 | h4 (avoids the bottleneck)'
 }
 
 @test "the pairs of a table share the uplinks of their racks" {
 	printf '%s\n' from,to,bandwidth_mbps a,c,40 b,d,40 a,b,4 a,d,4 b,c,4 c,d,4 >pairs.csv
-	run -0 "$DSTRAIN" plan --links pairs.csv --bytes 1MB -v
+	run -0 ./dstrain plan --links pairs.csv --bytes 1MB -v
 	assert_output --partial 'assuming that they share the links of their hosts and racks'
-	run -0 --separate-stderr "$DSTRAIN" plan --links pairs.csv --bytes 1MB --json
+	run -0 --separate-stderr ./dstrain plan --links pairs.csv --bytes 1MB --json
 	# Four pairs send two quarters of the model each.
 	run -0 python3 -c 'import json, sys
 print(*{round(plan["step_s"]) for plan in json.loads(sys.argv[1])["candidates"] if plan["kind"] == "direct"})' "$output"
