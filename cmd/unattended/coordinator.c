@@ -38,6 +38,7 @@
 #include "lib/rundir/run_file.h"
 #include "lib/rundir/safe_copy.h"
 #include "lib/ssh/ssh.h"
+#include "lib/ssh/ssh_proxy.h"
 #include "lib/system/backlog.h"
 #include "lib/system/child.h"
 #include "lib/system/clock.h"
@@ -192,8 +193,8 @@ static int copy_round(struct coordinator *coordinator, struct error *err)
 
 	if (!copier->process.ops) {
 		if (await_second(coordinator->second.ssh, 2, err) < 0 ||
-		    ssh_start(coordinator->second.ssh, "exec \"\" agent copy", &copier->process,
-			      err) < 0)
+		    ssh_start_service(coordinator->second.ssh, "agent copy", &copier->process,
+				      err) < 0)
 			return -1;
 		*stream = (struct output_stream){ copier->process.out, copier->process.in,
 						  await_second, .arg = coordinator->second.ssh };

@@ -281,23 +281,18 @@ static struct json *await_start(struct cache_link *link, double deadline, struct
 	return reply;
 }
 
-/* Of all shell commands, only `exec "PROGRAM" ARGUMENTS` is understood. */
-static int keeper_start(void *arg, const char *command, struct process *out, struct error *err)
+static int keeper_start(void *arg, const char *service, struct process *out, struct error *err)
 {
-	const char *arguments =
-		command && strstr(command, "exec \"") ? strrchr(command, '"') : NULL;
 	double deadline = clock_now() + REPLY_S;
 	SCOPED_JSON struct json *reply = NULL;
 	struct cache_link *link;
 	struct json *request;
 
-	if (!arguments)
-		return error_set(err, "the coordinator cannot run shell commands");
 	link = keeper_responds(arg) ? take_spare(arg, deadline) : NULL;
 	if (!link)
 		return error_set(err, KEEPERS_ABSENT);
 	request = json_object_new();
-	json_add_text(request, "command", arguments + strspn(arguments, "\" "));
+	json_add_text(request, "command", service);
 	if (cache_link_send(link, request, err) == 0)
 		reply = await_start(link, deadline, err);
 	if (reply && json_get_text(reply, "error")[0])

@@ -19,7 +19,7 @@ void keepers_token(char token[DIGEST_HEX], const char *secret, const char *host)
  * has the `key`, the `secret`, `patience_s` and the `targets` to dial. Returns NULL on failure. */
 struct keepers *keepers_new(int listener, const struct json *invitation, struct error *err);
 bool keepers_reach(void *keepers, const char *host); /* may take a second */
-/* Opens a session that starts commands through the host's keeper; see provision_files.open. */
+/* Opens a session that starts services through the host's keeper; see provision_files.open. */
 int keepers_open(void *keepers, struct host_session *session, struct error *err);
 
 #endif

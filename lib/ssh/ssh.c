@@ -335,6 +335,13 @@ struct ssh *ssh_through(const struct host *host, const struct ssh_proxy *proxy)
 	return ssh;
 }
 
+int ssh_start_service(struct ssh *ssh, const char *service, struct process *out, struct error *err)
+{
+	if (ssh->proxy.start(ssh->proxy.arg, service, out, err) < 0)
+		return error_prefix(err, "%s", ssh->host->name);
+	return 0;
+}
+
 struct ssh *ssh_hold(struct ssh *ssh)
 {
 	ssh->holds++;

@@ -412,7 +412,7 @@ int ssh_start_by(struct ssh *ssh, const char *command, struct ssh_wait until, st
 	else if (ssh->master)
 		status = ssh_master_start(ssh->master, command, out, &refused, err);
 	else if (ssh->proxy.start)
-		status = ssh->proxy.start(ssh->proxy.arg, command, out, err);
+		status = error_set(err, "the coordinator cannot run shell commands");
 	else if (ssh->batch)
 		status = ssh_batch_start(ssh->batch, command, out, err);
 	else

@@ -20,6 +20,7 @@
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/connection/workdir.h"
 #include "lib/ssh/ssh.h"
+#include "lib/ssh/ssh_proxy.h"
 #include "lib/system/clock.h"
 #include "lib/system/fanout.h"
 #include "lib/system/file.h"
@@ -313,6 +314,8 @@ int host_session_start(struct host_session *session, const char *command, struct
 
 	if (session->host->local)
 		return start_local(session, command, out, err);
+	if (!ssh_has_shell(session->ssh))
+		return ssh_start_service(session->ssh, command, out, err);
 	if (session->outlasts_stop)
 		return start_outlasting(session, command, out, err);
 	remote = remote_command(session, command);
