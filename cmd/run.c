@@ -9,11 +9,10 @@
 #include "cmd/train/drive.h"
 #include "cmd/train/dry_run.h"
 #include "cmd/train/inputs/train_census.h"
-#include "cmd/train/inputs/train_files.h"
 #include "cmd/train/inputs/train_inputs.h"
-#include "cmd/train/inputs/train_memory.h"
 #include "cmd/train/plan/train_plan.h"
 #include "cmd/train/state/train.h"
+#include "cmd/train/state/train_files.h"
 #include "cmd/train/train_setup.h"
 #include "cmd/unattended/follow.h"
 #include "cmd/unattended/handover.h"
@@ -32,7 +31,7 @@ static int dry_run(struct train *train)
 	int status = known ? train_plan_choose(train) : EXIT_DONE;
 	struct error err;
 
-	if (status == EXIT_DONE && train_memory_admit(train, NULL, &err) < 0)
+	if (status == EXIT_DONE && train_files_admit(train, NULL, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	if (status == EXIT_DONE)
 		train_dry_run(train);
@@ -45,6 +44,7 @@ static int run_start(struct train *train)
 	const struct train_flags *flags = train->flags;
 	const struct data_format *format = PART_AS(&train->load->job.data, struct data_format);
 	bool prepared = format && format->store; /* the model needs the result of train_files */
+	struct inputs_env env;
 	struct error err;
 
 	if (train_hosts(train, params->hosts, &err) < 0 || train_plan_prepare(train, &err) < 0)
@@ -53,13 +53,14 @@ static int run_start(struct train *train)
 		return EXIT_USAGE;
 	if (train_files(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
-	train->load->small_data = flags->dry_run && train_inputs_are_small(train);
+	train->load->small_data = flags->dry_run && train_inputs_are_small(&train->inputs);
 	if ((prepared || train->load->small_data) &&
 	    !job_load_has_model(train->load, hosts_slots(&train->hosts)))
 		return EXIT_USAGE;
 	if (flags->dry_run)
 		return dry_run(train);
-	if (train_census_open(train, &err) < 0)
+	env = train_files_env(train);
+	if (train_census_open(&env, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	if (train->load->census && !job_load_has_model(train->load, hosts_slots(&train->hosts)))
 		return EXIT_USAGE;

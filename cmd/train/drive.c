@@ -16,13 +16,12 @@
 #include "cmd/train/elastic/elastic.h"
 #include "cmd/train/elastic/terms.h"
 #include "cmd/train/inputs/train_census.h"
-#include "cmd/train/inputs/train_files.h"
 #include "cmd/train/inputs/train_inputs.h"
-#include "cmd/train/inputs/train_memory.h"
 #include "cmd/train/inputs/train_snapshot.h"
 #include "cmd/train/inputs/train_unsent.h"
 #include "cmd/train/plan/train_plan.h"
 #include "cmd/train/state/train.h"
+#include "cmd/train/state/train_files.h"
 #include "cmd/train/summary.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
@@ -188,6 +187,16 @@ static struct attempt *renew_attempt(struct drive *drive)
 	return attempt;
 }
 
+static int renew_census(struct train *train)
+{
+	struct inputs_env env = train_files_env(train);
+	struct error err;
+	int status = train_census_renew(&train->census, &train->restore.best, &env,
+					train->elastic ? &train->pool->hooks : NULL, &err);
+
+	return status == EXIT_FAILED ? train_give_up(train, status, &err) : status;
+}
+
 /* Chooses the hosts of the attempt, and the state from which they start. */
 static bool choose_hosts(struct drive *drive)
 {
@@ -196,7 +205,7 @@ static bool choose_hosts(struct drive *drive)
 
 	if (train->elastic)
 		elastic_prepare(train->elastic, drive->driver.inherits);
-	if (!drive_check(drive, train_census_renew(train)))
+	if (!drive_check(drive, renew_census(train)))
 		return false;
 	if (train->elastic)
 		return train_plan_renew(train, &err) == 0 || drive_fail(drive, &err);
@@ -210,11 +219,12 @@ static bool choose_hosts(struct drive *drive)
 static bool provision(struct drive *drive)
 {
 	struct train *train = drive->train;
+	struct inputs_env env = train_files_env(train);
 	struct error err;
 
 	if (!hosts_remote(&train->hosts))
 		return true;
-	if (roles[train->role].records && train_snapshot_record(train, &err) < 0)
+	if (roles[train->role].records && train_snapshot_record(&train->snapshot, &env, &err) < 0)
 		return drive_fail(drive, &err);
 	if (attempt_provision(renew_attempt(drive)) == 0)
 		return true;
@@ -322,7 +332,7 @@ static struct json *train_result(const struct train *train, struct summary *summ
 	summary->patience = train->load->job.params.patience;
 	summary->exit_status = train_exit_status(summary->end);
 	json = summary_json(summary);
-	train_inputs_add_result(train, json);
+	train_files_add_result(train, json);
 	if (train->outputs)
 		outputs_add_result(train->outputs, json);
 	safe_copy_add(json, train->rundir.path);
@@ -340,6 +350,7 @@ static struct json *train_result(const struct train *train, struct summary *summ
 /* Prints and records the end of the run. Returns the exit status. */
 static int train_finish(struct train *train, struct summary *summary, struct collect *collect)
 {
+	struct inputs_env env = train_files_env(train);
 	struct json *result;
 
 	if (rundir_check(&train->rundir, &train->gone) < 0) {
@@ -360,7 +371,7 @@ static int train_finish(struct train *train, struct summary *summary, struct col
 		train_advice_end(&train->advice, &summary->totals);
 	if (summary->end == SUPERVISE_FAILED)
 		variables_advise(train->load, &train->hosts);
-	train_inputs_warn(train,
+	train_inputs_warn(&train->history, &env,
 			  summary->end == SUPERVISE_FAILED || summary->end == SUPERVISE_LOST);
 	train_close(train, result);
 	return summary->exit_status;
@@ -440,7 +451,7 @@ static void drive_begin(struct drive *drive)
 					 .step = train->restore.step,
 					 .restarts = !job_kind(&train->load->job)->has_checkpoints,
 					 .max_restarts = train->load->job.params.max_restarts };
-	train->files.admit = train_memory_admit;
+	train->files.admit = train_files_admit;
 	train->files.admit_arg = train;
 	train->outputs = train_outputs_new(train);
 	train->saved_step = train->restore.step;

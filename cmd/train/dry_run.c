@@ -88,8 +88,8 @@ static void dry_run_print_text(const struct train *train)
 	}
 	if (hosts_remote(&train->hosts))
 		print_files(&train->files);
-	train_directory_print(train);
-	train_environment_print(train);
+	train_directory_print(&train->files);
+	train_environment_print(&train->files.environment, &train->hosts);
 	print_variables(&train->load->job.params.env);
 	if (train->load->command)
 		printf("each rank runs (in directory %s): %s\n", train->load->job.launch.directory,
@@ -149,8 +149,8 @@ static void dry_run_print_json(const struct train *train)
 	json_add_count(result, "world", rank);
 	json_add(result, "hosts", hosts);
 	json_add(result, "files", files);
-	train_directory_add_json(train, result);
-	train_environment_add_json(train, result);
+	train_directory_add_json(&train->files, result);
+	train_environment_add_json(&train->files.environment, result);
 	if (train->load->command)
 		json_add_text(result, "command", train->load->command);
 	if (measures(train))

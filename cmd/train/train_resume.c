@@ -12,12 +12,10 @@
 #include "cmd/train/attempt/train_privacy.h"
 #include "cmd/train/drive.h"
 #include "cmd/train/dry_run.h"
-#include "cmd/train/inputs/train_files.h"
-#include "cmd/train/inputs/train_inputs.h"
-#include "cmd/train/inputs/train_memory.h"
 #include "cmd/train/plan/train_layout.h"
 #include "cmd/train/plan/train_plan.h"
 #include "cmd/train/state/train.h"
+#include "cmd/train/state/train_files.h"
 #include "cmd/train/summary.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
@@ -349,7 +347,7 @@ static int launch_again(struct train *train)
 	struct error err;
 
 	if ((job_kind(&train->load->job)->synchronises && train_plan_restore(train, &err) < 0) ||
-	    train_files(train, &err) < 0 || train_inputs_resume(train, &err) < 0)
+	    train_files_resume(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	if (!job_has_outputs(&train->load->job))
 		warn_moved_ranks(train);
@@ -398,7 +396,7 @@ static int show_plan(struct train *train)
 	if (!train->plan.restored && train->plan.source != NETWORK_PROBE && !train->elastic &&
 	    train_layout_choose(train, &err) < 0)
 		return output_failure(EXIT_USAGE, &err);
-	if (train_memory_admit(train, NULL, &err) < 0)
+	if (train_files_admit(train, NULL, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	train_plan_reuse(train);
 	train_dry_run(train);
@@ -421,8 +419,7 @@ int train_resume(struct train *train, bool may_start_over)
 		return launch_again(train);
 	if ((find_checkpoint(train, &err) < 0 && !may_start_over &&
 	     !(train->elastic && orphans_may_wait(train->rundir.path))) ||
-	    train_plan_restore(train, &err) < 0 || train_files(train, &err) < 0 ||
-	    train_inputs_resume(train, &err) < 0)
+	    train_plan_restore(train, &err) < 0 || train_files_resume(train, &err) < 0)
 		return output_failure(EXIT_FAILED, &err);
 	is_complete = train->restore_dir &&
 		      (train->restore.step >= steps_wanted(&train->load->job, &train->restore) ||

@@ -102,7 +102,8 @@ void train_release(struct train *train)
 	json_free(train->census);
 	json_free(train->owners);
 	opt_texts_release(&train->variables);
-	train_snapshot_release(train);
+	train_snapshot_release(&train->snapshot, json_get_count(train->result, "exit_status",
+								EXIT_DONE) == EXIT_FAILED);
 	rundir_release(&train->rundir);
 	train_plan_release(train);
 	train_advice_release(&train->advice);

@@ -8,9 +8,9 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/train/attempt/attempt.h"
-#include "cmd/train/inputs/train_inputs.h"
 #include "cmd/train/plan/train_plan.h"
 #include "cmd/train/state/train.h"
+#include "cmd/train/state/train_files.h"
 #include "cmd/unattended/keepers.h"
 #include "cmd/unattended/record.h"
 #include "cmd/unattended/store.h"
@@ -145,7 +145,7 @@ static struct json *record_new(const struct handover *handover, const char *id)
 	json_add_real(extra, "started", train->started);
 	if (train_is_amended(train))
 		json_add_bool(extra, "amended", true);
-	train_inputs_add_result(train, extra);
+	train_files_add_result(train, extra);
 	return record;
 }
 

@@ -8,8 +8,7 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/variables.h"
-#include "cmd/train/inputs/train_files.h"
-#include "cmd/train/inputs/train_inputs.h"
+#include "cmd/train/state/train_files.h"
 #include "cmd/train/train_setup.h"
 #include "cmd/unattended/handover.h"
 #include "cmd/unattended/keepers.h"
@@ -46,7 +45,7 @@ static int load_run(struct recruiter *recruiter, struct error *err)
 	if (job_load(train->load, recipe, &flags.job) < 0)
 		return error_set(err, "%s", buf_text(&train->load->problems.text));
 	if (variables_resolve(&train->variables, train->load, err) < 0 ||
-	    train_files(train, err) < 0 || train_inputs_resume(train, err) < 0)
+	    train_files_resume(train, err) < 0)
 		return -1;
 	snprintf(train->files.workdir.id, WORKDIR_ID, "%s", work);
 	handover_digest(files, &train->files);

@@ -44,8 +44,8 @@ BEGIN {
 		"cmd/cli\n" \
 		"cmd/recipe\n" \
 		"cmd/planning\n" \
-		"cmd/train/state\n" \
 		"cmd/train/inputs\n" \
+		"cmd/train/state\n" \
 		"cmd/train/plan\n" \
 		"cmd/train/attempt\n" \
 		"cmd/train/elastic\n" \

@@ -62,7 +62,7 @@ bool train_fewer_choose(struct train *train, struct choice *out)
 				    .host_of = rank_plan->host_of,
 				    .world = rank_plan->world,
 				    .faults = &faults,
-				    .small_data = train_inputs_are_small(train) };
+				    .small_data = train_inputs_are_small(&train->inputs) };
 	SCOPED(workload_release) struct workload workload = workload_new(&env);
 	bool fewer = !train->load->recorded && links_have_all_rates(env.links) &&
 		     train_fewer_least(train) > 0 && workload_outline(&workload, &train->load->job);

@@ -8,13 +8,15 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
+#include "cmd/train/inputs/inputs_env.h"
 #include "cmd/train/inputs/train_match.h"
-#include "cmd/train/state/train.h"
 #include "lib/base/json.h"
 #include "lib/base/path.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
+#include "lib/checkpoint/manifest.h"
 #include "lib/elastic/members.h"
+#include "lib/orchestrator/supervise.h"
 #include "lib/protocol/control.h"
 #include "lib/provision/agents.h"
 #include "lib/rundir/layout.h"
@@ -50,20 +52,20 @@ static void put_member(struct json *request, const char *key, const struct json 
 		json_add(request, key, json_clone(json_get(from, host)));
 }
 
-static bool accepts_changes(const struct train *train)
+static bool accepts_changes(const struct inputs_env *env)
 {
-	return train->flags->allow_changes || job_record_is_set(train->load, "data.train") ||
-	       job_record_is_set(train->load, "data.test");
+	return env->flags->allow_changes || job_record_is_set(env->load, "data.train") ||
+	       job_record_is_set(env->load, "data.test");
 }
 
 /* A host keeps the directory of its first reply, as the run may be resumed from another one. With
  * a `key`, the requests ask for the digests of the IDs. */
-static void put_requests(struct agents *agents, const struct train *train, const char *key)
+static void put_requests(struct agents *agents, const struct inputs_env *env, const char *key)
 {
-	const struct json *census = train->load->census;
+	const struct json *census = env->load->census;
 	SCOPED_BUF struct buf recipe = { 0 };
 
-	settings_print(&train->load->resolved, &recipe);
+	settings_print(&env->load->resolved, &recipe);
 	for (size_t i = 0; i < agents->hosts->count; i++) {
 		const struct host *host = &agents->hosts->entries[i];
 		const char *directory = json_get_text(agents->messages[i], "directory");
@@ -75,7 +77,7 @@ static void put_requests(struct agents *agents, const struct train *train, const
 			directory = json_get_text(census_host(census, host->name), "directory");
 		json_add_text(request, "recipe", buf_text(&recipe));
 		json_add_text(request, "directory", directory);
-		if (!accepts_changes(train))
+		if (!accepts_changes(env))
 			json_copy_member(request, census_host(census, host->name), "files");
 		if (key) {
 			json_add_text(request, "key", key);
@@ -109,18 +111,18 @@ static int judge_reply(const struct agents *agents, size_t i, struct error *why)
 
 /* Asks all hosts, and logs the failures except the last, which it returns. An elastic run can
  * start without unreachable hosts. */
-static int ask_all(struct agents *agents, const struct train *train, const char *key,
+static int ask_all(struct agents *agents, const struct inputs_env *env, const char *key,
 		   struct error *err)
 {
-	bool needed = !train->elastic || stop_signal();
+	bool needed = !env->members || stop_signal();
 	size_t failed = 0, replied = 0;
 	struct error why;
 
-	put_requests(agents, train, key);
+	put_requests(agents, env, key);
 	agents_call(agents);
 	for (size_t i = 0; i < agents->hosts->count; i++)
 		replied += agents->status[i] == 0;
-	needed = needed || (replied == 0 && !train->load->recorded);
+	needed = needed || (replied == 0 && !env->load->recorded);
 	for (size_t i = 0; i < agents->hosts->count; i++) {
 		int verdict = judge_reply(agents, i, &why);
 
@@ -150,7 +152,7 @@ static void warn_withheld(const char *host, const struct json *summary)
 }
 
 /* Neither the key nor the digests are stored. */
-static int match_rows(struct agents *agents, struct train *train, struct error *err)
+static int match_rows(struct agents *agents, const struct inputs_env *env, struct error *err)
 {
 	unsigned char random[32];
 	char key[DIGEST_HEX];
@@ -159,20 +161,20 @@ static int match_rows(struct agents *agents, struct train *train, struct error *
 	if (random_bytes(random, sizeof(random), err) < 0)
 		return -1;
 	digest_bytes(key, random, sizeof(random));
-	status = ask_all(agents, train, key, err);
+	status = ask_all(agents, env, key, err);
 	/* A misspelt column name also explains invalid rows. */
 	if (train_match_names(agents->hosts, agents->messages, err) < 0 || status < 0)
 		return -1;
-	return train_match_rows(train->load->census, agents->hosts, agents->messages, err);
+	return train_match_rows(env->load->census, agents->hosts, agents->messages, err);
 }
 
-static int agree_on_schema(struct agents *agents, struct train *train, struct error *err)
+static int agree_on_schema(struct agents *agents, const struct inputs_env *env, struct error *err)
 {
-	const struct part *data = &train->load->job.data;
+	const struct part *data = &env->load->job.data;
 	SCOPED_JSON struct json *summaries = json_object_new();
 	struct json *schema;
 
-	if (ask_all(agents, train, NULL, err) < 0)
+	if (ask_all(agents, env, NULL, err) < 0)
 		return -1;
 	for (size_t i = 0; i < agents->hosts->count; i++) {
 		const struct json *summary = json_get(agents->messages[i], "summary");
@@ -181,11 +183,11 @@ static int agree_on_schema(struct agents *agents, struct train *train, struct er
 			json_add(summaries, agents->hosts->entries[i].name, json_clone(summary));
 		warn_withheld(agents->hosts->entries[i].name, summary);
 	}
-	if (job_method(&train->load->job)->joins_tables)
-		return train_match_columns(train->load->census, data, summaries, err);
+	if (job_method(&env->load->job)->joins_tables)
+		return train_match_columns(env->load->census, data, summaries, err);
 	if (PART_AS(data, struct data_format)->agree(data->params, summaries, &schema, err) < 0)
 		return -1;
-	json_add(train->load->census, "schema", schema);
+	json_add(env->load->census, "schema", schema);
 	return 0;
 }
 
@@ -201,20 +203,20 @@ static const char *changed_file(const struct json *before, const struct json *no
 	return NULL;
 }
 
-static int accept_change(struct train *train, const char *host, const char *path,
+static int accept_change(const struct inputs_env *env, const char *host, const char *path,
 			 struct host_warnings *warnings, struct error *err)
 {
-	if (!accepts_changes(train))
+	if (!accepts_changes(env))
 		return error_set(
 			err,
 			"host '%s': '%s' has changed since the run was trained; restore it, "
 			"or accept the change with `dstrain resume %s --allow-changes`",
-			host, path, shell_path(train->rundir.path).text);
+			host, path, shell_path(env->run_dir).text);
 	host_warnings_add(warnings, host,
 			  "'%s' has changed; the new data is encoded with the model's columns, "
 			  "classes and scaling",
 			  path);
-	if (train->inputs.holdout)
+	if (env->inputs->holdout)
 		host_warnings_add(warnings, host, INPUTS_OVERLAP, path);
 	return 0;
 }
@@ -245,16 +247,16 @@ static void warn_about_files(const char *host, const struct json *files,
 	}
 }
 
-static int enter_host(struct train *train, const char *name, const struct json *reply,
+static int enter_host(const struct inputs_env *env, const char *name, const struct json *reply,
 		      struct host_warnings *warnings, struct error *err)
 {
-	struct json *census = train->load->census, *hosts;
+	struct json *census = env->load->census, *hosts;
 	const struct json *before = census_host(census, name);
 	const char *changed = before ? changed_file(before, reply) : NULL;
 	unsigned long long notes = json_get_count(json_get(reply, "train"), "warnings", 0) +
 				   json_get_count(json_get(reply, "test"), "warnings", 0);
 
-	if (changed && accept_change(train, name, changed, warnings, err) < 0)
+	if (changed && accept_change(env, name, changed, warnings, err) < 0)
 		return -1;
 	if (!before || changed)
 		log_info("host '%s' has %zu training and %zu test samples", name,
@@ -277,57 +279,54 @@ static int enter_host(struct train *train, const char *name, const struct json *
 	return 0;
 }
 
-static int count_samples(struct agents *agents, struct train *train, struct error *err)
+static int count_samples(struct agents *agents, const struct inputs_env *env, struct error *err)
 {
 	SCOPED(host_warnings_flush) struct host_warnings warnings = { 0 };
 	size_t samples = 0;
 
-	if (ask_all(agents, train, NULL, err) < 0)
+	if (ask_all(agents, env, NULL, err) < 0)
 		return -1;
 	for (size_t i = 0; i < agents->hosts->count; i++) {
 		const struct json *reply = agents->messages[i];
 
 		if (agents->status[i] < 0)
 			continue;
-		if (enter_host(train, agents->hosts->entries[i].name, reply, &warnings, err) < 0)
+		if (enter_host(env, agents->hosts->entries[i].name, reply, &warnings, err) < 0)
 			return -1;
 		samples += split_samples(reply, "train");
 	}
-	if (job_method(&train->load->job)->joins_tables)
-		json_add_count(train->load->census, "samples", samples / agents->hosts->count);
-	else if (!json_get(train->load->census, "samples"))
-		json_add_count(train->load->census, "samples", samples);
+	if (job_method(&env->load->job)->joins_tables)
+		json_add_count(env->load->census, "samples", samples / agents->hosts->count);
+	else if (!json_get(env->load->census, "samples"))
+		json_add_count(env->load->census, "samples", samples);
 	return 0;
 }
 
-static int read_census(struct train *train, struct error *err)
+static int read_census(const struct inputs_env *env, struct error *err)
 {
-	const char *option = job_record_encoding_option(train->load);
-	const struct json *census = train->load->census =
-		run_file_json(train->rundir.path, RUNDIR_CENSUS);
+	const char *option = job_record_encoding_option(env->load);
+	const struct json *census = env->load->census = run_file_json(env->run_dir, RUNDIR_CENSUS);
 
 	if (!json_get(census, "schema"))
 		return error_set(
 			err, "'%s/%s' is missing or invalid; start a new run with model.init_from",
-			train->rundir.path, RUNDIR_CENSUS);
+			env->run_dir, RUNDIR_CENSUS);
 	if (option)
 		return error_set(err,
 				 "%s cannot be changed, because the hosts have agreed on the "
 				 "preprocessing; start a new run with model.init_from",
 				 option);
-	if (job_method(&train->load->job)->joins_tables != !!json_get(census, "schemas"))
+	if (job_method(&env->load->job)->joins_tables != !!json_get(census, "schemas"))
 		return error_set(err, "sync.strategy cannot be changed to or from 'fedbcd'; start "
 				      "a new run with model.init_from");
 	return 0;
 }
 
-static struct agents open_agents(const struct train *train, const struct hosts *hosts)
+static struct agents open_agents(const struct inputs_env *env, const struct hosts *hosts)
 {
-	struct agents agents = { .hosts = hosts,
-				 .service = "census",
-				 .width = train->flags->fanout };
+	struct agents agents = { .hosts = hosts, .service = "census", .width = env->flags->fanout };
 
-	agents_open(&agents, &train->files);
+	agents_open(&agents, env->files);
 	return agents;
 }
 
@@ -342,9 +341,9 @@ static int check_schema_size(const struct json *census, struct error *err)
 			      "or omit columns");
 }
 
-int train_census_open(struct train *train, struct error *err)
+int train_census_open(const struct inputs_env *env, struct error *err)
 {
-	struct job_load *load = train->load;
+	struct job_load *load = env->load;
 	struct agents agents;
 	struct hosts all;
 	int status;
@@ -352,67 +351,66 @@ int train_census_open(struct train *train, struct error *err)
 	if (load->recorded && job_record_is_set(load, "data.where"))
 		return error_set(err, "data.where cannot be changed for an existing run; start a "
 				      "new run with model.init_from");
-	if (!job_data_on_hosts(&load->job) || train->flags->dry_run)
+	if (!job_data_on_hosts(&load->job) || env->flags->dry_run)
 		return 0;
 	if (!load->recorded)
 		load->census = json_object_new();
-	else if (read_census(train, err) < 0)
+	else if (read_census(env, err) < 0)
 		return -1;
 	if (job_method(&load->job)->joins_tables &&
-	    train_match_check(load->census, &train->hosts, err) < 0)
+	    train_match_check(load->census, env->hosts, err) < 0)
 		return -1;
-	all = train->elastic ? members_hosts(&train->pool->members) : train->hosts;
-	agents = open_agents(train, &all);
-	status = job_method(&load->job)->joins_tables ? match_rows(&agents, train, err) : 0;
+	all = env->members ? members_hosts(env->members) : *env->hosts;
+	agents = open_agents(env, &all);
+	status = job_method(&load->job)->joins_tables ? match_rows(&agents, env, err) : 0;
 	if (status == 0 && !load->recorded)
-		status = agree_on_schema(&agents, train, err);
+		status = agree_on_schema(&agents, env, err);
 	if (status == 0)
-		status = count_samples(&agents, train, err);
+		status = count_samples(&agents, env, err);
 	agents_finish(&agents);
 	agents_release(&agents);
-	if (train->elastic)
+	if (env->members)
 		free(all.entries);
 	return status < 0 ? -1 : check_schema_size(load->census, err);
 }
 
-int train_census_record(const struct train *train, struct error *err)
+int train_census_record(const struct inputs_env *env, struct error *err)
 {
-	const struct json *census = train->load->census;
+	const struct json *census = env->load->census;
 
-	return census ? run_file_write_json(train->rundir.path, RUNDIR_CENSUS, census, err) : 0;
+	return census ? run_file_write_json(env->run_dir, RUNDIR_CENSUS, census, err) : 0;
 }
 
 /* Asks a host that joins an elastic run. Returns an exit status. */
-static int admit_host(struct train *train, struct host *host)
+static int admit_host(const struct inputs_env *env, struct host *host,
+		      const struct supervise_elastic *hooks, struct error *why)
 {
 	SCOPED(host_warnings_flush) struct host_warnings warnings = { 0 };
 	struct hosts one = { .entries = host, .count = 1 };
-	struct agents agents = open_agents(train, &one);
-	const struct supervise_elastic *hooks = &train->pool->hooks;
-	struct error why;
+	struct agents agents = open_agents(env, &one);
 	int verdict;
 
-	put_requests(&agents, train, NULL);
+	put_requests(&agents, env, NULL);
 	agents_call(&agents);
-	verdict = judge_reply(&agents, 0, &why);
+	verdict = judge_reply(&agents, 0, why);
 	if (verdict > 0)
-		enter_host(train, host->name, agents.messages[0], &warnings, &why);
+		enter_host(env, host->name, agents.messages[0], &warnings, why);
 	agents_finish(&agents);
 	agents_release(&agents);
 	if (verdict > 0)
 		return EXIT_DONE;
 	if (verdict == 0)
-		hooks->lost(hooks->arg, host, false, why.text);
-	else if (!hooks->rejected(hooks->arg, host, why.text))
-		return train_give_up(train, EXIT_FAILED, &why);
-	log_warn("%s", why.text);
+		hooks->lost(hooks->arg, host, false, why->text);
+	else if (!hooks->rejected(hooks->arg, host, why->text))
+		return EXIT_FAILED;
+	log_warn("%s", why->text);
 	return EXIT_LOST;
 }
 
 /* Scores are comparable only while the same hosts provide the same test data. */
-static void compare_test_data(struct train *train, const struct json *training)
+static void compare_test_data(struct json *census, struct best *best, const struct json *training)
 {
-	struct json *census = train->load->census, *tested = json_object_new();
+	struct json *tested = json_object_new();
 	const struct json *known = json_get(census, "hosts");
 
 	for (size_t i = 0; i < json_size(known); i++) {
@@ -428,46 +426,47 @@ static void compare_test_data(struct train *train, const struct json *training)
 			buf_addf(&digests, "%.16s", json_get_text(json_at(files, k), "sha256"));
 		json_add_text(tested, name, buf_text(&digests));
 	}
-	if (train->restore.best.step && !same_json(tested, json_get(census, "tested"))) {
+	if (best->step && !same_json(tested, json_get(census, "tested"))) {
 		log_info("the hosts or their data have changed; resetting the best score and the "
 			 "early-stopping counter");
-		train->restore.best = (struct best){ 0 };
+		*best = (struct best){ 0 };
 	}
 	json_add(census, "tested", tested);
 }
 
-int train_census_renew(struct train *train)
+int train_census_renew(struct json **out, struct best *best, const struct inputs_env *env,
+		       const struct supervise_elastic *hooks, struct error *err)
 {
-	const struct json *census = train->load->census;
+	const struct json *census = env->load->census;
 	struct buf text = { 0 };
 	struct json *training;
 	int status = EXIT_DONE;
 
 	if (!census)
 		return EXIT_DONE;
-	for (size_t i = 0; i < train->hosts.count && status == EXIT_DONE; i++)
-		if (!census_host(census, train->hosts.entries[i].name))
-			status = admit_host(train, &train->hosts.entries[i]);
+	for (size_t i = 0; i < env->hosts->count && status == EXIT_DONE; i++)
+		if (!census_host(census, env->hosts->entries[i].name))
+			status = admit_host(env, &env->hosts->entries[i], hooks, err);
 	if (status != EXIT_DONE)
 		return status;
 	training = json_object_new();
-	for (size_t i = 0; i < train->hosts.count; i++) {
-		const struct host *host = &train->hosts.entries[i];
+	for (size_t i = 0; i < env->hosts->count; i++) {
+		const struct host *host = &env->hosts->entries[i];
 		struct json *entry = json_clone(census_host(census, host->name));
 
 		json_add_count(entry, "ranks", host->slots);
 		json_add(training, host->name, entry);
 	}
-	compare_test_data(train, training);
-	json_free(train->census);
-	train->census = json_object_new();
-	json_copy_member(train->census, census, "schema");
-	json_copy_member(train->census, census, "samples");
-	json_copy_member(train->census, census, "schemas");
-	json_copy_member(train->census, census, "matched");
-	json_add(train->census, "hosts", training);
-	json_print(train->census, 0, &text);
-	free(train->files.schema);
-	train->files.schema = buf_take(&text);
+	compare_test_data(env->load->census, best, training);
+	json_free(*out);
+	*out = json_object_new();
+	json_copy_member(*out, census, "schema");
+	json_copy_member(*out, census, "samples");
+	json_copy_member(*out, census, "schemas");
+	json_copy_member(*out, census, "matched");
+	json_add(*out, "hosts", training);
+	json_print(*out, 0, &text);
+	free(env->files->schema);
+	env->files->schema = buf_take(&text);
 	return EXIT_DONE;
 }

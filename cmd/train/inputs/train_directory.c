@@ -4,34 +4,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cmd/cli/train_flags.h"
-#include "cmd/recipe/job_load.h"
-#include "cmd/train/inputs/train_unsent.h"
-#include "cmd/train/state/train.h"
+#include "cmd/train/inputs/train_snapshot.h"
 #include "lib/base/json.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/base/units.h"
-#include "lib/elastic/members.h"
+#include "lib/provision/program_inputs.h"
+#include "lib/provision/provision.h"
 #include "lib/system/log.h"
 
 enum { NAMES_SHOWN = 5 };
-
-/* Includes the hosts that do not train now. */
-static void name_secrets(struct train *train)
-{
-	struct secret_files *secrets = &train->files.secrets;
-	struct hosts members = { 0 };
-
-	if (train->elastic)
-		members = members_hosts(&train->pool->members);
-	secret_files_add(secrets, train->flags->job.hosts, SECRECY_HOSTS);
-	secret_files_add(secrets, train->load->job.params.hosts, SECRECY_HOSTS);
-	secret_files_add_hosts(secrets, &train->hosts);
-	secret_files_add_hosts(secrets, &train->subset.all);
-	secret_files_add_hosts(secrets, &members);
-	free(members.entries);
-}
 
 /* Replaces `names` with those of the files of one kind. Returns false if there are none. */
 static bool list_names(struct buf *names, const struct provision_files *files, enum secrecy secrecy)
@@ -70,40 +52,33 @@ static void log_secrets(const struct provision_files *files)
 			 buf_text(&names));
 }
 
-int train_directory_add(struct train *train, struct error *err)
+int train_directory_add(struct provision_files *files, struct program_inputs *inputs,
+			const struct train_snapshot *snapshot, struct error *err)
 {
-	const struct code_source *source = &train->snapshot.source;
-	struct program_inputs *inputs = &train->program_inputs;
+	const struct code_source *source = &snapshot->source;
 
-	if (program_inputs_find(inputs, &train->load->job.params.inputs, source->directory, err) <
-	    0)
+	files->inputs = inputs;
+	if (program_inputs_add(inputs, files, &snapshot->code, err) < 0 ||
+	    provision_add_directory(files, source->directory,
+				    source->is_script ? source->program : NULL, &snapshot->code,
+				    err) < 0)
 		return -1;
-	if (!train_is_remote(train))
-		return 0;
-	name_secrets(train);
-	train->files.inputs = inputs;
-	if (program_inputs_add(inputs, &train->files, &train->snapshot.code, err) < 0 ||
-	    provision_add_directory(&train->files, source->directory,
-				    source->is_script ? source->program : NULL,
-				    &train->snapshot.code, err) < 0)
-		return -1;
-	log_secrets(&train->files);
-	train_unsent_log(&train->files, &train->load->job.launch.command);
+	log_secrets(files);
 	return 0;
 }
 
-static void print_listed(const struct train *train, bool withheld)
+static void print_listed(const struct provision_files *files, bool withheld)
 {
 	size_t count = 0;
 
-	for (size_t i = 0; i < train->files.listed_count; i++) {
-		const struct listed_file *file = &train->files.listed[i];
+	for (size_t i = 0; i < files->listed_count; i++) {
+		const struct listed_file *file = &files->listed[i];
 
 		if (secrecy_withholds(file->secrecy) != withheld)
 			continue;
 		if (count++ == 0)
 			printf("files %s from %s:\n", withheld ? "not copied" : "copied",
-			       train->snapshot.source.directory);
+			       files->inputs->directory);
 		printf("  %s", shell_path(file->name).text);
 		if (file->secrecy != SECRECY_NONE)
 			printf(" (%s)", secrecy_describe(file->secrecy));
@@ -122,19 +97,19 @@ static void print_inputs(const struct program_inputs *inputs)
 		       units_show_bytes((double)input->bytes).text);
 }
 
-void train_directory_print(const struct train *train)
+void train_directory_print(const struct provision_files *files)
 {
-	if (!train->files.inputs)
+	if (!files->inputs)
 		return;
-	print_inputs(train->files.inputs);
-	print_listed(train, false);
-	print_listed(train, true);
+	print_inputs(files->inputs);
+	print_listed(files, false);
+	print_listed(files, true);
 }
 
-void train_directory_add_json(const struct train *train, struct json *to)
+void train_directory_add_json(const struct provision_files *files, struct json *to)
 {
-	const struct program_inputs *inputs = train->files.inputs;
-	struct json *files, *list = inputs && inputs->count ? json_add_array(to, "inputs") : NULL;
+	const struct program_inputs *inputs = files->inputs;
+	struct json *names, *list = inputs && inputs->count ? json_add_array(to, "inputs") : NULL;
 
 	for (size_t i = 0; list && i < inputs->count; i++) {
 		struct json *input = json_add_object(list, NULL);
@@ -143,12 +118,12 @@ void train_directory_add_json(const struct train *train, struct json *to)
 		json_add_count(input, "files", inputs->entries[i].files);
 		json_add_count(input, "bytes", inputs->entries[i].bytes);
 	}
-	if (train->files.listed_count == 0)
+	if (files->listed_count == 0)
 		return;
-	files = json_add_array(to, "directory_files");
-	for (size_t i = 0; i < train->files.listed_count; i++) {
-		const struct listed_file *listed = &train->files.listed[i];
-		struct json *file = json_add_object(files, NULL);
+	names = json_add_array(to, "directory_files");
+	for (size_t i = 0; i < files->listed_count; i++) {
+		const struct listed_file *listed = &files->listed[i];
+		struct json *file = json_add_object(names, NULL);
 
 		json_add_text(file, "name", listed->name);
 		json_add_bool(file, "copied", !secrecy_withholds(listed->secrecy));

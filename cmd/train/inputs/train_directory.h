@@ -4,13 +4,16 @@
 
 struct error;
 struct json;
-struct train;
+struct program_inputs;
+struct provision_files;
+struct train_snapshot;
 
-/* Finds the inputs and, if a host is remote, adds them and the directory to the uploads. Call it
- * after the hosts, the snapshot and the environment have been selected. */
-int train_directory_add(struct train *train, struct error *err);
+/* Adds the inputs and the directory to the uploads. Set files->environment and files->secrets
+ * first. */
+int train_directory_add(struct provision_files *files, struct program_inputs *inputs,
+			const struct train_snapshot *snapshot, struct error *err);
 /* For --dry-run. These list the directory's files and the inputs, if they are uploaded. */
-void train_directory_print(const struct train *train);
-void train_directory_add_json(const struct train *train, struct json *to);
+void train_directory_print(const struct provision_files *files);
+void train_directory_add_json(const struct provision_files *files, struct json *to);
 
 #endif

@@ -8,7 +8,7 @@
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_record.h"
-#include "cmd/train/state/train.h"
+#include "cmd/train/inputs/inputs_env.h"
 #include "lib/base/json.h"
 #include "lib/base/memory.h"
 #include "lib/base/path.h"
@@ -97,16 +97,16 @@ static void warn_without_torch(const struct json *record)
 			json_get_text(record, "source"));
 }
 
-int train_environment_select(struct train *train, struct error *err)
+int train_environment_select(const struct inputs_env *env, struct error *err)
 {
-	bool renews = train->flags->allow_changes || job_record_is_set(train->load, "environment");
-	struct environment_query query = { .run_dir = renews ? NULL : train->rundir.path,
-					   .may_grow = train->elastic };
+	bool renews = env->flags->allow_changes || job_record_is_set(env->load, "environment");
+	struct environment_query query = { .run_dir = renews ? NULL : env->run_dir,
+					   .may_grow = env->members };
 
-	if (resolve(&train->files.environment, train->load, &train->hosts, query, err) < 0)
+	if (resolve(&env->files->environment, env->load, env->hosts, query, err) < 0)
 		return -1;
-	if (job_adopts(&train->load->job))
-		warn_without_torch(train->files.environment.record);
+	if (job_adopts(&env->load->job))
+		warn_without_torch(env->files->environment.record);
 	return 0;
 }
 
@@ -144,9 +144,9 @@ int train_environment_enter(const struct job_load *load, const char *run_dir, st
 	return status;
 }
 
-void train_environment_print(const struct train *train)
+void train_environment_print(const struct environment *environment, const struct hosts *hosts)
 {
-	const struct json *record = train->files.environment.record;
+	const struct json *record = environment->record;
 	const struct json *packages = json_get(record, "packages");
 	const char *source = json_get_text(record, "source");
 
@@ -161,16 +161,16 @@ void train_environment_print(const struct train *train)
 		printf("  %s\n", json_text(json_at(packages, i)));
 	if (json_get_bool(record, "has_variants", false))
 		printf("the build of PyTorch will be chosen for each host's GPU driver\n");
-	for (size_t i = 0; i < train->hosts.count; i++)
-		if (!environment_applies(&train->hosts.entries[i]))
-			printf("%s: uses %s instead\n", train->hosts.entries[i].name,
-			       train->hosts.entries[i].python);
+	for (size_t i = 0; i < hosts->count; i++)
+		if (!environment_applies(&hosts->entries[i]))
+			printf("%s: uses %s instead\n", hosts->entries[i].name,
+			       hosts->entries[i].python);
 }
 
-void train_environment_add_json(const struct train *train, struct json *to)
+void train_environment_add_json(const struct environment *environment, struct json *to)
 {
 	static const char *const keys[] = { "source", "active", "python", "packages" };
-	const struct json *record = train->files.environment.record;
+	const struct json *record = environment->record;
 	struct json *json;
 
 	if (!record)

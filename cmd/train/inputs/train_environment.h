@@ -7,10 +7,10 @@ struct error;
 struct hosts;
 struct job_load;
 struct json;
-struct train;
+struct inputs_env;
 
 /* Resolves the environment of a run, or loads that of a resumed run. */
-int train_environment_select(struct train *train, struct error *err);
+int train_environment_select(const struct inputs_env *env, struct error *err);
 /* Resolves an environment that hosts describe instead of building it. */
 int train_environment_preview(struct environment *out, const struct job_load *load,
 			      const struct hosts *hosts, struct error *err);
@@ -19,7 +19,7 @@ int train_environment_preview(struct environment *out, const struct job_load *lo
 int train_environment_enter(const struct job_load *load, const char *run_dir, struct error *err);
 
 /* Both describe the environment for --dry-run, if there is one. */
-void train_environment_print(const struct train *train);
-void train_environment_add_json(const struct train *train, struct json *to);
+void train_environment_print(const struct environment *environment, const struct hosts *hosts);
+void train_environment_add_json(const struct environment *environment, struct json *to);
 
 #endif

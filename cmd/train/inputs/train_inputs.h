@@ -5,24 +5,31 @@
 #include <stdbool.h>
 
 struct error;
-struct json;
-struct train;
+struct input_history;
+struct inputs;
+struct inputs_env;
+struct manifest;
+struct stores;
+
+/* The recorded state of a run that is resumed. All pointers are borrowed. */
+struct resumption {
+	struct input_history *history; /* out */
+	struct manifest *restore;
+	const char *restore_dir; /* NULL: there is no checkpoint */
+	struct stores *stores;
+};
 
 /*
- * Compares train->inputs with the record of the checkpoint to restore, and refuses changes that
+ * Compares env->inputs with the record of the checkpoint to restore, and refuses changes that
  * were not requested. After a change, now or earlier, the workers load the data with the model's
- * stored schema. Resets the best score if the test data differ. Then checks the data on the
- * hosts, if any. Writes nothing.
+ * stored schema. Resets the best score if the test data differ. Writes nothing.
  */
-int train_inputs_resume(struct train *train, struct error *err);
+int train_inputs_resume(struct resumption *past, const struct inputs_env *env, struct error *err);
 /* True if the input files can be parsed without delaying the start. */
-bool train_inputs_are_small(const struct train *train);
-/* Adds train->inputs to the history in the run directory. */
-int train_inputs_record(struct train *train, struct error *err);
-/* Adds the caveats about the data to the result of the run. */
-void train_inputs_add_result(const struct train *train, struct json *result);
+bool train_inputs_are_small(const struct inputs *inputs);
 /* Warns about test samples that may have been trained on. For a failed run, also reports changed
  * data files, because a worker crashes if a file that it has mapped is truncated. */
-void train_inputs_warn(struct train *train, bool failed);
+void train_inputs_warn(const struct input_history *history, const struct inputs_env *env,
+		       bool failed);
 
 #endif

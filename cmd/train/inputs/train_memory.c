@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "cmd/recipe/job_load.h"
+#include "cmd/train/inputs/inputs_env.h"
 #include "cmd/train/inputs/train_inputs.h"
-#include "cmd/train/state/train.h"
 #include "lib/base/scoped.h"
 #include "lib/links/links.h"
 #include "lib/provision/connection/host_session.h"
@@ -123,9 +123,9 @@ int train_memory_check_links(const struct job_load *load, const struct links *li
 }
 
 /* Reads the shape of the samples if that may save an upload. Large tables are not parsed for it. */
-static bool describe_data(struct model_env *out, const struct train *train)
+static bool describe_data(struct model_env *out, const struct inputs_env *env)
 {
-	const struct job *job = &train->load->job;
+	const struct job *job = &env->load->job;
 	const struct data_format *format = PART_AS(&job->data, struct data_format);
 	SCOPED(dataset_release) struct dataset data = { 0 };
 	struct error ignored; /* training reports it */
@@ -135,7 +135,7 @@ static bool describe_data(struct model_env *out, const struct train *train)
 		return false;
 	if (format->describe_stored && job->model_params.pretrained && !format->store)
 		status = format->describe_stored(job->data.params, &data, &ignored);
-	else if (format->describe || format->describe_stored || train_inputs_are_small(train))
+	else if (format->describe || format->describe_stored || train_inputs_are_small(env->inputs))
 		status = dataset_describe(&job->data, job->params.seed, &data, &ignored);
 	if (status == 0)
 		*out = job_model_env(job, &data);
@@ -143,18 +143,17 @@ static bool describe_data(struct model_env *out, const struct train *train)
 }
 
 /* Each rank repeats the check, and warns in doubtful cases. */
-int train_memory_admit(void *arg, const struct host_sessions *sessions, struct error *err)
+int train_memory_admit(const struct inputs_env *env, const struct host_sessions *sessions,
+		       struct error *err)
 {
-	const struct train *train = arg;
-	struct fitting fitting = { &train->load->job,	   train->load->model_env,
-				   &train->hosts,	   sessions,
-				   train->elastic != NULL, train->load->sample_bytes };
+	struct fitting fitting = { &env->load->job, env->load->model_env, env->hosts,
+				   sessions,	    env->members != NULL, env->load->sample_bytes };
 	bool uploads = !sessions;
 
 	for (size_t i = 0; sessions && i < sessions->count; i++)
 		uploads |= sessions->entries[i].lacks_program || sessions->entries[i].lacks_data;
 	if (!fitting.job->data.entry ||
-	    !(fitting.model.plan_only || (uploads && describe_data(&fitting.model, train))))
+	    !(fitting.model.plan_only || (uploads && describe_data(&fitting.model, env))))
 		return 0;
 	return fit_hosts(&fitting, !sessions, err);
 }

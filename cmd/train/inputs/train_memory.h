@@ -7,6 +7,7 @@
 struct error;
 struct host_sessions;
 struct hosts;
+struct inputs_env;
 struct job_load;
 struct links;
 
@@ -15,7 +16,8 @@ int train_memory_check(const struct job_load *load, const struct hosts *hosts, s
 /* Likewise, for the hosts of a links file, with slots[links->hosts] ranks. */
 int train_memory_check_links(const struct job_load *load, const struct links *links,
 			     const size_t *slots, size_t world, struct error *err);
-/* Implements provision_files.admit; `arg` is the struct train. A dry run passes no sessions. */
-int train_memory_admit(void *arg, const struct host_sessions *sessions, struct error *err);
+/* Checks the queried hosts of a launch. A dry run passes no sessions. */
+int train_memory_admit(const struct inputs_env *env, const struct host_sessions *sessions,
+		       struct error *err);
 
 #endif

@@ -4,20 +4,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cmd/cli/cmd.h"
 #include "cmd/cli/train_flags.h"
 #include "cmd/recipe/job_load.h"
 #include "cmd/recipe/job_paths.h"
 #include "cmd/recipe/job_record.h"
-#include "cmd/train/state/train.h"
-#include "lib/base/json.h"
+#include "cmd/train/inputs/inputs_env.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/shell.h"
 #include "lib/protocol/snapshot.h"
 #include "lib/provision/listing_order.h"
 #include "lib/rundir/inputs.h"
-#include "lib/rundir/layout.h"
+#include "lib/rundir/rundir.h"
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
@@ -70,21 +68,21 @@ int train_snapshot_pack(const struct code_source *source, struct buf *out, struc
 	return status;
 }
 
-static void warn_local_limits(const struct train *train)
+static void warn_local_limits(const struct inputs_env *env)
 {
 	bool local = false;
 
-	for (size_t i = 0; i < train->hosts.count; i++)
-		local |= train->hosts.entries[i].local;
-	if (local && job_has_command(&train->load->job))
+	for (size_t i = 0; i < env->hosts->count; i++)
+		local |= env->hosts->entries[i].local;
+	if (local && job_has_command(&env->load->job))
 		log_warn("on this machine, only files named in the command line and Python imports "
 			 "are read from the run's code snapshot; other programs, and Python with "
 			 "-E, -I or a new PYTHONPATH, read your current files");
 }
 
-static int select_packed(struct train *train, const char *path, struct error *err)
+static int select_packed(struct train_snapshot *snapshot, const struct inputs_env *env,
+			 const char *path, struct error *err)
 {
-	struct train_snapshot *snapshot = &train->snapshot;
 	SCOPED_BUF struct buf names = { 0 };
 
 	if (code_snapshot_unpack(&snapshot->code, path, err) < 0)
@@ -93,18 +91,16 @@ static int select_packed(struct train *train, const char *path, struct error *er
 		log_info("using the code as it was when the job was submitted, without your later "
 			 "changes to %s; submit the job again to include them",
 			 buf_text(&names));
-		warn_local_limits(train);
+		warn_local_limits(env);
 	}
 	return 0;
 }
 
 /* True if the user has named another program than the snapshot's. */
-static bool is_replaced(const struct train *train)
+static bool is_replaced(const struct train_snapshot *snapshot, const struct inputs_env *env)
 {
-	const struct train_snapshot *snapshot = &train->snapshot;
-
-	if (job_record_is_set(train->load, "model.script") ||
-	    job_record_is_set(train->load, "launch.directory"))
+	if (job_record_is_set(env->load, "model.script") ||
+	    job_record_is_set(env->load, "launch.directory"))
 		return true;
 	return snapshot->source.is_script &&
 	       !code_snapshot_find(&snapshot->code, snapshot->source.program);
@@ -119,16 +115,16 @@ static int retake(struct train_snapshot *snapshot, const char *reason, const cha
 	return take_new(&snapshot->code, &snapshot->source, err);
 }
 
-static int select_stored(struct train *train, struct error *err)
+static int select_stored(struct train_snapshot *snapshot, const struct inputs_env *env,
+			 struct error *err)
 {
-	struct train_snapshot *snapshot = &train->snapshot;
-	const char *run_dir = train->rundir.path;
+	const char *run_dir = env->run_dir;
 	SCOPED_BUF struct buf names = { 0 };
 	struct error why;
 	int status = 0;
 
 	if (code_snapshot_load(&snapshot->code, run_dir, &why) < 0)
-		return train->flags->allow_changes
+		return env->flags->allow_changes
 			       ? retake(snapshot, "", why.text, err)
 			       : error_set(err,
 					   "the run's code snapshot is damaged: %s; to resume with "
@@ -139,10 +135,10 @@ static int select_stored(struct train *train, struct error *err)
 			      "the run has no snapshot, so earlier edits cannot be detected", "",
 			      err);
 	if (code_snapshot_compare(&snapshot->code, &snapshot->source, &names) == 0) {
-		if (is_replaced(train))
+		if (is_replaced(snapshot, env))
 			status = retake(snapshot, "the recipe specifies a different program", "",
 					err);
-	} else if (train->flags->allow_changes || is_replaced(train)) {
+	} else if (env->flags->allow_changes || is_replaced(snapshot, env)) {
 		status = retake(snapshot, "changed: ", buf_text(&names), err);
 	} else {
 		snapshot->warning =
@@ -150,97 +146,100 @@ static int select_stored(struct train *train, struct error *err)
 				  "resume with them: dstrain resume %s --allow-changes",
 				  buf_text(&names), shell_path(run_dir).text);
 		log_warn("%s", snapshot->warning);
-		warn_local_limits(train);
+		warn_local_limits(env);
 	}
 	return status;
 }
 
-static char *order_path(const struct train *train)
+static char *order_path(const struct inputs_env *env)
 {
-	return path_join(train->rundir.path, RUNDIR_SNAPSHOTS "/" LISTING_ORDER_STORED);
+	return path_join(env->run_dir, RUNDIR_SNAPSHOTS "/" LISTING_ORDER_STORED);
 }
 
 /* A resumed run keeps its order. Without a record, that is the order of each host. */
-static int select_order(struct train *train, struct error *err)
+static int select_order(struct train_snapshot *snapshot, const struct inputs_env *env,
+			struct error *err)
 {
-	SCOPED_FREE char *path = train->rundir.path ? order_path(train) : NULL;
+	SCOPED_FREE char *path = env->run_dir ? order_path(env) : NULL;
 
 	if (path && !file_exists(path))
 		return 0;
-	train->files.order = &train->snapshot.order;
-	return path ? file_read(train->files.order, path, SIZE_MAX / 2, err) : 0;
+	env->files->order = &snapshot->order;
+	return path ? file_read(env->files->order, path, SIZE_MAX / 2, err) : 0;
 }
 
-static int save_order(const struct train *train, struct error *err)
+static int save_order(const struct inputs_env *env, struct error *err)
 {
-	const struct buf *order = train->files.order;
-	SCOPED_FREE char *path = order_path(train);
+	const struct buf *order = env->files->order;
+	SCOPED_FREE char *path = order_path(env);
 
 	return order ? file_write(path, buf_text(order), order->length, err) : 0;
 }
 
-int train_snapshot_select(struct train *train, struct error *err)
+int train_snapshot_select(struct train_snapshot *snapshot, const struct inputs_env *env,
+			  struct error *err)
 {
-	struct train_snapshot *snapshot = &train->snapshot;
 	const char *packed = job_paths_packed_snapshot();
 	int status = 0;
 
-	snapshot->source = train_snapshot_source(&train->load->job);
-	if (snapshot->source.directory && train->rundir.path)
-		status = select_stored(train, err);
+	snapshot->source = train_snapshot_source(&env->load->job);
+	if (snapshot->source.directory && env->run_dir)
+		status = select_stored(snapshot, env, err);
 	else if (snapshot->source.directory)
-		status = packed ? select_packed(train, packed, err)
+		status = packed ? select_packed(snapshot, env, packed, err)
 				: take_new(&snapshot->code, &snapshot->source, err);
 	unsetenv(RUNDIR_SNAPSHOT); /* the program may start runs of its own */
-	train->files.snapshot = snapshot->code.path;
+	env->files->snapshot = snapshot->code.path;
 	if (status == 0 && snapshot->source.directory)
-		status = workdir_temporary(&train->files.workdir, err);
-	return status == 0 ? select_order(train, err) : -1;
+		status = workdir_temporary(&env->files->workdir, err);
+	return status == 0 ? select_order(snapshot, env, err) : -1;
 }
 
 /* Local workers run in the user's directory. Only launched programs are expected to keep their
  * state there. */
-static void record_local_workdir(const struct train *train)
+static void record_local_workdir(const struct train_snapshot *snapshot,
+				 const struct inputs_env *env)
 {
-	const struct workdir *workdir = &train->files.workdir;
-	const char *directory = train->snapshot.source.directory;
+	const struct workdir *workdir = &env->files->workdir;
+	const char *directory = snapshot->source.directory;
 
-	for (size_t i = 0; i < train->hosts.count; i++) {
-		const struct host *host = &train->hosts.entries[i];
+	for (size_t i = 0; i < env->hosts->count; i++) {
+		const struct host *host = &env->hosts->entries[i];
 
 		if (!host->local)
 			continue;
 		if (!workdir_was_on(workdir, host->name))
 			workdir_warn_missing(workdir, host->name, directory, i == 0);
 		workdir_record(workdir, host->name,
-			       job_has_command(&train->load->job) ? directory : "");
+			       job_has_command(&env->load->job) ? directory : "");
 	}
 }
 
-int train_snapshot_record(struct train *train, struct error *err)
+int train_snapshot_record(struct train_snapshot *snapshot, const struct inputs_env *env,
+			  struct error *err)
 {
-	struct code_snapshot *code = &train->snapshot.code;
+	struct code_snapshot *code = &snapshot->code;
 
-	if (!train->snapshot.source.directory || train->files.workdir.records)
+	if (!snapshot->source.directory || env->files->workdir.records)
 		return 0;
-	if ((!code->path && code_snapshot_save(code, train->rundir.path, err) < 0) ||
-	    save_order(train, err) < 0 ||
-	    workdir_open(&train->files.workdir, train->rundir.path, train->load->recorded, err) < 0)
+	if ((!code->path && code_snapshot_save(code, env->run_dir, err) < 0) ||
+	    save_order(env, err) < 0 ||
+	    workdir_open(&env->files->workdir, env->run_dir, env->load->recorded, err) < 0)
 		return -1;
-	train->files.snapshot = code->path;
-	train->files.workdir.has_outputs = job_has_outputs(&train->load->job);
-	record_local_workdir(train);
+	env->files->snapshot = code->path;
+	env->files->workdir.has_outputs = job_has_outputs(&env->load->job);
+	record_local_workdir(snapshot, env);
 	return 0;
 }
 
-void train_snapshot_inputs(const struct train *train, struct inputs *inputs)
+void train_snapshot_inputs(const struct train_snapshot *snapshot, struct inputs *inputs)
 {
-	const struct code_snapshot *code = &train->snapshot.code;
+	const struct code_snapshot *code = &snapshot->code;
 	char key[] = INPUTS_SNAPSHOT;
 
 	for (size_t i = 0; i < code->count; i++) {
 		struct input_file file = { .key = key,
-					   .path = path_join(train->snapshot.source.directory,
+					   .path = path_join(snapshot->source.directory,
 							     code->files[i].name),
 					   .bytes = code->files[i].content.length };
 
@@ -250,12 +249,9 @@ void train_snapshot_inputs(const struct train *train, struct inputs *inputs)
 	}
 }
 
-void train_snapshot_release(struct train *train)
+void train_snapshot_release(struct train_snapshot *snapshot, bool failed)
 {
-	struct train_snapshot *snapshot = &train->snapshot;
-
-	if (snapshot->warning && train->result &&
-	    json_get_count(train->result, "exit_status", EXIT_DONE) == EXIT_FAILED)
+	if (snapshot->warning && failed)
 		log_warn("%s", snapshot->warning);
 	code_source_release(&snapshot->source);
 	code_snapshot_release(&snapshot->code);

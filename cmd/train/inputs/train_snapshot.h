@@ -7,7 +7,15 @@
 struct error;
 struct inputs;
 struct job;
-struct train;
+struct inputs_env;
+
+/* Zeroed is valid and empty. */
+struct train_snapshot {
+	struct code_source source;
+	struct code_snapshot code;
+	char *warning;	  /* lists changed files that a resumed run ignores; NULL: none */
+	struct buf order; /* see listing_order.h */
+};
 
 struct code_source train_snapshot_source(const struct job *job); /* caller releases */
 /* Packs a snapshot for a run that starts later, from RUNDIR_SNAPSHOT or from the current files.
@@ -15,12 +23,14 @@ struct code_source train_snapshot_source(const struct job *job); /* caller relea
 int train_snapshot_pack(const struct code_source *source, struct buf *out, struct error *err);
 
 /* Takes a snapshot, or loads that of a resumed run, and warns about files that differ from it. */
-int train_snapshot_select(struct train *train, struct error *err);
+int train_snapshot_select(struct train_snapshot *snapshot, const struct inputs_env *env,
+			  struct error *err);
 /* Saves a new snapshot in the run directory, and opens the working directory. Idempotent. */
-int train_snapshot_record(struct train *train, struct error *err);
+int train_snapshot_record(struct train_snapshot *snapshot, const struct inputs_env *env,
+			  struct error *err);
 /* Appends the snapshot's files under the key INPUTS_SNAPSHOT. */
-void train_snapshot_inputs(const struct train *train, struct inputs *inputs);
+void train_snapshot_inputs(const struct train_snapshot *snapshot, struct inputs *inputs);
 /* Repeats the warning if the run has failed. */
-void train_snapshot_release(struct train *train);
+void train_snapshot_release(struct train_snapshot *snapshot, bool failed);
 
 #endif

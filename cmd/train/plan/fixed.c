@@ -93,7 +93,7 @@ static void choose_scheme(struct train *train)
 		.host_of = network.host_of,
 		.world = network.world,
 		.ranks_here = 1,
-		.small_data = train_inputs_are_small(train) });
+		.small_data = train_inputs_are_small(&train->inputs) });
 }
 
 /* Plans the exchange of `model` among the replicas, and takes ownership of it. */

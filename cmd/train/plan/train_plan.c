@@ -5,11 +5,11 @@
 
 #include "cmd/cli/cmd.h"
 #include "cmd/recipe/job_load.h"
-#include "cmd/train/inputs/train_files.h"
 #include "cmd/train/inputs/train_inputs.h"
 #include "cmd/train/plan/fixed.h"
 #include "cmd/train/plan/train_layout.h"
 #include "cmd/train/state/train.h"
+#include "cmd/train/state/train_files.h"
 #include "lib/base/error.h"
 #include "lib/base/fields.h"
 #include "lib/base/memory.h"
@@ -161,7 +161,7 @@ struct acquire_env train_plan_env(struct train *train)
 				     .server = train->server,
 				     .elastic = train->elastic ? &train->pool->hooks : NULL,
 				     .start_step = train->restore.step,
-				     .small_data = train_inputs_are_small(train),
+				     .small_data = train_inputs_are_small(&train->inputs),
 				     .begun = train->begun };
 }
 

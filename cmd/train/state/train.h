@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 
+#include "cmd/train/inputs/train_snapshot.h"
 #include "cmd/train/state/planner.h"
 #include "cmd/train/state/role.h"
 #include "cmd/train/state/train_advice.h"
@@ -16,7 +17,6 @@
 #include "lib/orchestrator/stores.h"
 #include "lib/orchestrator/supervise.h"
 #include "lib/orchestrator/survivors.h"
-#include "lib/provision/code_snapshot.h"
 #include "lib/provision/program_inputs.h"
 #include "lib/provision/provision.h"
 #include "lib/rundir/inputs.h"
@@ -32,14 +32,6 @@ struct json;
 struct elastic;
 struct metrics;
 struct outputs;
-
-/* Zeroed is valid and empty. */
-struct train_snapshot {
-	struct code_source source;
-	struct code_snapshot code;
-	char *warning;	  /* lists changed files that a resumed run ignores; NULL: none */
-	struct buf order; /* see listing_order.h */
-};
 
 /* The hosts of an elastic run. */
 struct train_pool {
