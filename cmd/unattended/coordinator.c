@@ -335,6 +335,9 @@ static void take_files(struct coordinator *coordinator)
 						 .routes = routes_new(false),
 						 .open = keepers_open,
 						 .open_arg = coordinator->keepers };
+	if (json_get(coordinator->request, "relayed"))
+		train->files.routes->network.relayed =
+			json_clone(json_get(coordinator->request, "relayed"));
 	snprintf(train->files.workdir.id, WORKDIR_ID, "%s",
 		 json_get_text(coordinator->record, "work"));
 	for (size_t i = 0; i < count; i++) {

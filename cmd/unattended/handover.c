@@ -24,6 +24,7 @@
 #include "lib/provision/backup/backup.h"
 #include "lib/provision/connection/agent.h"
 #include "lib/provision/connection/host_session.h"
+#include "lib/provision/connection/routes.h"
 #include "lib/provision/outputs/outputs.h"
 #include "lib/provision/upload/provision_program.h"
 #include "lib/provision/upload/upload_agent.h"
@@ -182,6 +183,8 @@ static struct json *request_new(const struct handover *handover)
 	json_add_text(request, "network", host->network ? host->network : "");
 	json_add_text(request, "data_addr", host->data_addr ? host->data_addr : "");
 	json_add_text(request, "ports", choose_ports(host, train->files.ports));
+	if (train->files.routes->network.relayed)
+		json_add(request, "relayed", json_clone(train->files.routes->network.relayed));
 	json_add_text(request, "recipe", buf_text(&attempt->recipe));
 	train_plan_hand_over(train, buf_text(&attempt->plan), request);
 	json_add_count(request, "step", train->restore_dir ? train->restore.step : 0);

@@ -491,6 +491,8 @@ void routes_find(struct routes *routes, struct host_sessions *sessions, const in
 						     .agent.child.stop = sessions->stop };
 	routes->has_changed = false;
 	if (needs_search(&search)) {
+		double began = clock_now();
+
 		addresses_resolve(sessions, width);
 		for (size_t i = 0; i < search.count; i++)
 			if (hosts[i].session->host->local) /* it ends with the starting thread */
@@ -498,6 +500,7 @@ void routes_find(struct routes *routes, struct host_sessions *sessions, const in
 		fanout_each(search.count, width, start_agent, hosts);
 		search_networks(&search, routes);
 		end_agents(&search);
+		log_debug("found the routes in %.3f s", clock_now() - began);
 	}
 	for (size_t i = 0; i < search.count; i++) {
 		const struct json *listener = listener_of(&search, &routes->network, i);
