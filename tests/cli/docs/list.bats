@@ -64,7 +64,7 @@ for category, entries in json.load(sys.stdin).items():
 	run -0 "$DSTRAIN" list sync
 	assert_line "Options for every sync strategy:"
 	assert_regex "$(tr -s ' \n' ' ' <<<"$output")" \
-		' allreduce [a-z][^[]*\[auto, ring, halving_doubling, tree, direct, flat, hierarchical; default: auto\]'
+		' allreduce [a-z][^[]*\[auto, ring, halving_doubling, tree, direct, flat, hierarchical, spanning_tree; default: auto\]'
 }
 
 @test "required options are marked" {

@@ -56,7 +56,7 @@ shows() { # REGEXP FLAGS...
 	shows 'every step +ant dog bee elk cow fox ' --sync ring
 	assert_line --regexp '^  note .* add --set sync.order=planned$'
 	shows 'every step +ant bee cow dog elk fox ' --sync ring --set sync.order=planned
-	shows 'every 16 steps +ant dog bee elk cow fox ' --sync local_sgd
+	shows 'every 16 steps +ant bee cow dog elk fox ' --sync local_sgd
 	shows 'every 4 steps +a random sample of 2 ' --sync fedavg --set sync.clients=2 --set data.shard=by_label
 	shows 'every step +ant bee cow \| dog elk fox \(avoids' --sync diloco --set sync.islands=planned
 	shows 'no fixed steps +random groups of 3 ranks' --sync prague
@@ -114,12 +114,12 @@ prepare_islands() {
 	assert_line --partial 'the recipe runs: hierarchical, 2 racks'
 }
 
-# Each rank sends its gradient to two others. Once per period, a leader sends three more copies.
+# Each rank sends four thirds of its gradient. Once per period, a leader sends three more copies.
 @test "the predicted traffic of islands is that of their leaders" {
 	prepare_islands
 	./dstrain run r.yaml "${network[@]}" --sync ds_sync --run-dir run
-	jq -e '.islands and .bytes_sent == 4 * .parameters * (2 + 3 / .exact_after)' run/plan.json
-	jq -es '.[0].payload_sent / 200 / (2 * .[1].bytes_sent + 4 * 8 * .[1].parameters) - 1 | fabs < 0.05' \
+	jq -e '.islands and (.bytes_sent - 4 * .parameters * (4 / 3 + 3 / .exact_after) | fabs < 1)' run/plan.json
+	jq -es '.[0].payload_sent / 200 / (2 * .[1].bytes_sent + 4 * 16 / 3 * .[1].parameters) - 1 | fabs < 0.05' \
 		run/result.json run/plan.json
 }
 

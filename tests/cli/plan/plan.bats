@@ -325,7 +325,7 @@ assert (it["decision"]["keeps"], it["decision"]["equivalent_steps"]) == ([0], 10
 assert it["alternatives"][0]["relative_time"] > 1, it'
 
 	run -0 plan "$@" --compute 300ms
-	assert_line --regexp '^note: --auto would be about [0-9.]+ times faster than the recipe'
+	assert_line --regexp '^note: --auto would be about [0-9.]+ times faster than this plan'
 	run -0 plan "$@" --compute 1ms
 	assert_line --regexp '^note: one host alone would be about [0-9]+ times faster'
 	run -0 plan "$@" --compute 60s

@@ -121,9 +121,9 @@ emulated() { # [FLAGS]
 	assert_equal "$(json whole/plan.json 'it["kind"], 1 in it["parents"]')" "('spanning_tree', False)"
 	emulated "${flags[@]}" --set train.steps=2
 	./dstrain resume run --set train.steps=4
-	cmp {run,whole}/model.safetensors
+	cmp {run,whole}/checkpoints/step-4/model.safetensors
 	emulated "${flags[@]}" --run-dir given --set sync.order=given
 	emulated --links none --set model.hidden=1000 --run-dir unplanned
-	cmp {given,unplanned}/model.safetensors
-	run -1 cmp {given,whole}/model.safetensors
+	cmp {given,unplanned}/checkpoints/step-4/model.safetensors
+	run -1 cmp {given,whole}/checkpoints/step-4/model.safetensors
 }
