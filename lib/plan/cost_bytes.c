@@ -196,12 +196,15 @@ static void run_owners(struct cost_total *total, const struct cost_env *env,
 	cost_run_stage(total);
 }
 
-/* Runs the stages of a way in all groups; returns bytes_sent and codec_s of a rank. */
+/* Runs the stages of a way in all groups; returns bytes_sent and codec_s of a rank. Between the
+ * groups of a hierarchical sum, no rank `forwards` whole messages around a ring. */
 static struct cost cost_bytes_run(struct cost_total *total, const struct cost_env *env,
-				  const struct partition *groups, enum cost_method way)
+				  const struct partition *groups, enum cost_method way,
+				  bool forwards)
 {
 	int n = cost_largest_group(groups);
 	double payload = env->bytes * env->codec.ratio;
+	double message = fmin(bucket_of(env), SEGMENT) * env->codec.ratio;
 
 	if (n == 1)
 		return (struct cost){ 0 };
@@ -215,7 +218,12 @@ static struct cost cost_bytes_run(struct cost_total *total, const struct cost_en
 						    (payload + env->bytes * sum_ratio(&env->codec)),
 				      .codec_s = owners_codec_s(&env->codec, n, env->bytes) };
 	}
-	cost_run_pairs(total, groups, payload);
+	if (forwards && n > 2 && cost_choose(&env->measured, n, n * message) == COLL_RING) {
+		cost_add_gathers(total, groups, payload);
+		cost_run_stage(total);
+	} else {
+		cost_run_pairs(total, groups, payload);
+	}
 	return (struct cost){ .bytes_sent = (n - 1) * payload,
 			      .codec_s = gather_codec_s(&env->codec, n, env->bytes) };
 }
@@ -279,7 +287,7 @@ struct cost cost_opaque(const struct cost_env *env, const struct partition *part
 	if (env->codec.way == COST_FACTORS)
 		return cost_factors(env, partition, cost_auto);
 	total = cost_total_new(env, partition->groups, env->world);
-	own = cost_bytes_run(&total, env, partition, way);
+	own = cost_bytes_run(&total, env, partition, way, true);
 	cost = cost_total_end(&total, own.bytes_sent);
 	cost.codec_s = own.codec_s;
 	return cost;
@@ -310,7 +318,7 @@ struct cost cost_across(const struct cost_env *env, const struct partition *part
 	of_slice.codec.bucket_bytes /= size;
 	cost_add_rings(&total, partition, 1, env->bytes);
 	cost_run_stage(&total);
-	own = cost_bytes_run(&total, &of_slice, &rings, COST_CHOSEN);
+	own = cost_bytes_run(&total, &of_slice, &rings, COST_CHOSEN, false);
 	cost_add_rings(&total, partition, 1, env->bytes);
 	cost_run_stage(&total);
 	partition_release(&rings);
