@@ -303,6 +303,8 @@ char *choice_speedup(const struct choice *best, double step_s, double least, dou
 	if (!isfinite(gain) || gain < least)
 		return NULL;
 	gain = fmin(gain, most);
+	if (single && gain > 10) /* so short a computation is timed too roughly for a figure */
+		return xstrdup("one host alone would be over 10 times faster");
 	unit = pow(10, floor(log10(gain)) - 1); /* two significant digits */
 	gain = fmin(round(gain / unit), floor(most / unit)) * unit;
 	return xasprintf("%s would be about %.*f times faster",

@@ -327,9 +327,9 @@ assert it["alternatives"][0]["relative_time"] > 1, it'
 	run -0 plan "$@" --compute 300ms
 	assert_line --regexp '^note: --auto would be about [0-9.]+ times faster than this plan'
 	run -0 plan "$@" --compute 1ms
-	assert_line --regexp '^note: one host alone would be about [0-9]+ times faster'
+	assert_line --regexp '^note: one host alone would be over 10 times faster'
 	run -0 plan "$@" --compute 60s
-	refute_output --partial 'would be about'
+	refute_output --partial 'times faster'
 	refused "--auto needs a RECIPE" --links slow.yaml --auto
 }
 

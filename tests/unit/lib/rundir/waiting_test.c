@@ -89,8 +89,8 @@ static void a_slow_network_gets_the_gain_of_auto_or_of_one_host(void **state)
 	contains(advice_on((struct steps){ .compute_s = 0.08, .network_s = 0.42 }, &job),
 		 "ranks spend 84 % of their time waiting for the network; --auto would be about ");
 	contains(advice_on((struct steps){ .compute_s = 1e-4, .network_s = 0.9996 }, &job),
-		 "over 99 % of their time waiting for the network; one host alone would be about "
-		 "2500 times faster");
+		 "over 99 % of their time waiting for the network; one host alone would be over "
+		 "10 times faster");
 }
 
 static void the_gain_is_at_most_what_the_waiting_allows(void **state)
