@@ -9,6 +9,7 @@
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/links/links.h"
+#include "lib/links/slowdown.h"
 #include "lib/plan/choice_memory.h"
 #include "lib/plan/choice_methods.h"
 #include "lib/quality/rise.h"
@@ -28,10 +29,8 @@ static const double RANK_S = 2e-3;   /* shortest interval between reports, for e
 static const double NOISE_S = 2e-3;  /* that cold caches and the scheduler add to the first steps */
 static const double HARMLESS = 1.02; /* step factor */
 static const double CHANGED = 1.15;  /* ratio of compute times that matters */
-static const double SLOW = 0.12, VERY_SLOW = 0.25;    /* unexpected waits, as fractions of a step */
-static const double COLLAPSED = 0.7, COLLAPSED_S = 1; /* such a wait needs no confirmation */
-static const double QUICK = 0.4; /* communication this short shows that links have improved */
-static const double MEASURE_EVERY_S = 4; /* doubles whenever a measurement changes nothing */
+static const double SLOW = 0.12;     /* unexpected wait, as a fraction of a step */
+static const double QUICK = 0.4;     /* communication this short shows that links have improved */
 /* Rates from elsewhere that justify a lossy choice are measured after this much training, unless
  * the run has less than CHECK_LEFT_S left, and at once if communication is QUICK. */
 static const double CHECK_S = 2, CHECK_LEFT_S = 5;
@@ -60,22 +59,21 @@ struct choice_watch {
 	double known_averages;	      /* env.averages by the recipe */
 	double rtt_s;		      /* longest round trip */
 
-	double elapsed_s;
-	double step_s;		    /* in the last sample, or 0 after a switch */
-	double slowest_s;	    /* longest compute time of a rank per step, likewise */
-	double comm_s;		    /* shortest communication of a rank per step, likewise */
-	int slow, very_slow, quick; /* successive samples that were so */
-	bool refuted;		    /* some communication was far quicker than predicted */
-	bool measured;		    /* the links are newer than the last search */
-	bool links_changed;	    /* that measurement differs from the former ones */
+	struct slowdown detector;
+	double step_s;		/* in the last sample, or 0 after a switch */
+	double slowest_s;	/* longest compute time of a rank per step, likewise */
+	double comm_s;		/* shortest communication of a rank per step, likewise */
+	int slow;		/* successive samples that were so */
+	bool refuted;		/* some communication was far quicker than predicted */
+	bool measured;		/* the links are newer than the last search */
+	bool links_changed;	/* that measurement differs from the former ones */
 	bool timed;		/* the time of the current choice is newer than the last search */
 	bool holds_shares;	/* the last search found better shares, which may be noise */
 	bool switching;		/* no step with the current choice has been reported */
 	double searched_factor; /* of the current choice, at the last search */
-	double measure_at_s, measure_every_s;
-	size_t settles_at; /* shares do not change before that many samples */
-	size_t usual_at;   /* last sample with about the compute times of the last search */
-	size_t changes;	   /* of the choice, under the present conditions */
+	size_t settles_at;	/* shares do not change before that many samples */
+	size_t usual_at;	/* last sample with about the compute times of the last search */
+	size_t changes;		/* of the choice, under the present conditions */
 
 	struct choice_ranks ranks;
 	char *warning;
@@ -115,7 +113,6 @@ struct choice_watch *choice_watch_new(const struct choice_env *env, const struct
 	watch->history = xcalloc(world * HISTORY, sizeof(double));
 	watch->compute_s = xcalloc(world, sizeof(double));
 	watch->searched_s = xcalloc(world, sizeof(double));
-	watch->measure_every_s = MEASURE_EVERY_S;
 	watch->ranks.host_spare = watch->ranks.gpu_spare = INFINITY;
 	watch->env.memory = watch->memory = choice_memory_new(env);
 	if (current && current->keeps) {
@@ -187,15 +184,15 @@ static void add_sample(struct choice_watch *watch, const struct choice_report *r
 	watch->samples++;
 	watch->slowest_s = compute_s;
 	watch->step_s = fmax(watch->step_s, compute_s);
-	watch->elapsed_s += watch->step_s * steps;
 	watch->timed |= choice_memory_time(watch->memory, watch->step_s, calm_compute(watch));
 	excess_s = (watch->step_s - compute_s) - (isnan(current->step_s) ? NAN : current->wait_s);
 	watch->slow = excess_s > SLOW * watch->step_s ? watch->slow + 1 : 0;
-	watch->very_slow = excess_s > VERY_SLOW * watch->step_s ? watch->very_slow + 1 : 0;
-	if (excess_s > COLLAPSED * watch->step_s && excess_s * steps > COLLAPSED_S)
-		watch->very_slow = CONFIRMED;
 	quick = most_comm_s < QUICK * current->comm_s;
-	watch->quick = quick && current->factor >= HARMLESS ? watch->quick + 1 : 0;
+	slowdown_add(&watch->detector,
+		     &(struct slowdown_sample){ .steps = steps,
+						.step_s = watch->step_s,
+						.excess_s = excess_s,
+						.quick = quick && current->factor >= HARMLESS });
 	watch->refuted |= quick;
 	for (size_t i = 0; i < (size_t)steps; i++)
 		watch->has_risen |= rise_add(&watch->rise, watch->samples, loss / samples);
@@ -247,9 +244,8 @@ void choice_watch_measured(struct choice_watch *watch)
 	if (watch->links_changed)
 		clear_sample(watch);
 	watch->env.slowdown = 1;
-	watch->slow = watch->very_slow = watch->quick = 0;
-	watch->measure_at_s = watch->elapsed_s + watch->measure_every_s;
-	watch->measure_every_s *= 2;
+	watch->slow = 0;
+	slowdown_measured(&watch->detector, 0);
 	find_rtt(watch);
 }
 
@@ -279,13 +275,12 @@ static double steps_left(const struct choice_watch *watch, uint64_t step)
 
 static bool must_measure(const struct choice_watch *watch, uint64_t step)
 {
-	bool due = watch->elapsed_s >= CHECK_S && watch->samples > 1 &&
+	bool due = watch->detector.elapsed_s >= CHECK_S && watch->samples > 1 &&
 		   (!watch->env.steps || steps_left(watch, step) * watch->step_s > CHECK_LEFT_S);
 
 	if (!watch->env.measured && watch->current.level > CHOICE_EXACT && (due || watch->refuted))
 		return true;
-	return (watch->very_slow >= CONFIRMED || watch->quick >= HISTORY) &&
-	       watch->elapsed_s >= watch->measure_at_s;
+	return slowdown_is_due(&watch->detector);
 }
 
 /* True if a rank's compute time has changed since the last search, by `ratio` and by `least_s`. */
@@ -360,7 +355,7 @@ static void allow_changes(struct choice_watch *watch)
 {
 	double expected = fmax(watch->searched_factor, watch->current.prior_factor);
 
-	if (!compute_changed(watch, OTHER_COMPUTE, VERY_SLOW * watch->step_s))
+	if (!compute_changed(watch, OTHER_COMPUTE, SLOWDOWN_SLOW * watch->step_s))
 		watch->usual_at = watch->samples;
 	if (watch->links_changed || watch->current.factor > OTHER_FACTOR * expected ||
 	    watch->samples > watch->usual_at + LASTING)
@@ -527,7 +522,7 @@ static void keep(struct choice_watch *watch, const struct choice *best)
 	watch->current.step_s = watch->step_s;
 	watch->current.compute_s = watch->slowest_s;
 	watch->current.comm_s = watch->comm_s;
-	if (watch->very_slow == 0)
+	if (watch->detector.slow == 0)
 		watch->current.wait_s = watch->step_s - watch->slowest_s;
 }
 
@@ -564,7 +559,7 @@ enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,
 	if (*reason)
 		explain(out, reason, &watch->current);
 	if (links_changed)
-		watch->measure_every_s = MEASURE_EVERY_S;
+		watch->detector.measurements = 0;
 	watch->changes += watch->current.world > 0;
 	watch->settles_at = watch->samples + ((size_t)2 << watch->changes);
 	if (out->keeps) {
@@ -573,7 +568,7 @@ enum choice_action choice_watch_judge(struct choice_watch *watch, uint64_t step,
 	}
 	take(watch, out);
 	clear_sample(watch);
-	watch->slow = watch->very_slow = watch->quick = 0;
+	watch->slow = watch->detector.slow = watch->detector.quick = 0;
 	watch->step_s = 0;
 	watch->switching = true;
 	return CHOICE_SWITCH;
