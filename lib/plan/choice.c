@@ -197,6 +197,23 @@ void choice_flags(const struct choice *choice, struct buf *out)
 		buf_addf(out, " --set train.share=measured");
 }
 
+void choice_of_plan(struct choice *out, const struct plan *plan, int world, const char *why)
+{
+	*out = (struct choice){ .world = world,
+				.settings = xstrdup(""),
+				.summary = xstrdup(plan ? plan->name : "none"),
+				.why = xstrdup(why),
+				.step_s = plan ? plan->step_s : NAN,
+				.exact_s = NAN,
+				.single_s = NAN,
+				.compute_s = NAN,
+				.comm_s = NAN,
+				.period = 1,
+				.factor = plan ? fmax(plan->factor, 1) : 1 };
+	if (plan)
+		plan_copy(&out->plan, plan);
+}
+
 static void *copy_array(const void *from, size_t bytes)
 {
 	return from ? memcpy(xmalloc(bytes), from, bytes) : NULL;

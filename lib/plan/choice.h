@@ -69,6 +69,8 @@ void choice_describe(const struct choice *choice, struct buf *out);
 void choice_brief(const struct choice *choice, size_t width, struct buf *out);
 /* Appends the flags that select the same strategy and scheme without `--auto`. */
 void choice_flags(const struct choice *choice, struct buf *out);
+/* Makes a decision that replaces only the plan of a named strategy. `plan` may be NULL. */
+void choice_of_plan(struct choice *out, const struct plan *plan, int world, const char *why);
 void choice_copy(struct choice *to, const struct choice *from);
 /* Copies a choice with `keeps` as it applies to the ranks that it keeps. */
 void choice_copy_kept(struct choice *to, const struct choice *from);

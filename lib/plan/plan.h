@@ -100,6 +100,9 @@ double plan_bsp_overlap(double bytes, double bucket_bytes);
 
 /* Updates the prediction for env->compute_s, which is at least the plan's compute time. */
 void plan_set_compute(struct plan *plan, const struct plan_env *env);
+/* Replaces the predicted times with those for env->links and env->compute_s. A zeroed plan stands
+ * for a ring in the given order. */
+void plan_reprice(struct plan *plan, const struct plan_env *env);
 
 /* Returns advice if a host that computes, sends or receives much more slowly than the others
  * dominates the time of `chosen`; otherwise NULL. Caller frees. */

@@ -51,6 +51,8 @@ void plan_add_bsp(struct plan_draft *draft, bool compressed);
 void plan_add_ds_sync(struct plan_draft *draft, bool compressed);
 /* Appends the best plan for ds_sync on each division of the ranks into islands. */
 void plan_add_islands(struct plan_draft *draft);
+/* Returns the communication time per step of a plan with islands. */
+double plan_islands_comm(const struct plan_draft *draft, const struct plan *plan);
 /* Appends local_sgd with an average of all ranks every consensus period, for comparison. */
 void plan_add_local_sgd(struct plan_draft *draft);
 

@@ -131,6 +131,13 @@ void plan_add_islands(struct plan_draft *draft)
 	}
 }
 
+double plan_islands_comm(const struct plan_draft *draft, const struct plan *plan)
+{
+	struct islands_cost cost = price(draft, &plan->schedule.phase[0], plan->compressed);
+
+	return cost.within.seconds + cost.across.seconds / plan->schedule.phases;
+}
+
 /* In local SGD, every rank is an island. */
 void plan_add_local_sgd(struct plan_draft *draft)
 {
