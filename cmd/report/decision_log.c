@@ -1,4 +1,4 @@
-/* The decisions of `--auto` in the report and in `dstrain status`. */
+/* The decisions of `--auto`, or the plans of another run, in the report and in `dstrain status`. */
 #include "cmd/report/decision_log.h"
 
 #include <math.h>
@@ -56,8 +56,8 @@ bool decision_log_read(struct decision_log *log, const char *dir)
 	const struct json *list = json_get(plan, "decisions");
 	bool changed;
 
-	if (list && !still_adapts(dir))
-		list = NULL;
+	if (!list || !still_adapts(dir))
+		list = json_get(plan, "replans");
 	changed = !same_steps(log->list, list);
 	if (changed)
 		decision_log_release(log);
@@ -100,10 +100,11 @@ struct json *decision_log_json(const struct decision_log *log)
 	for (size_t i = count > IN_REPORT ? count - IN_REPORT : 0; i < count; i++) {
 		const struct json *decision = json_at(log->list, i);
 		struct json *json = json_add_object(list, NULL);
+		SCOPED_FREE char *summary = plan_label(json_get_text_or(decision, "summary", ""));
 		SCOPED_FREE char *why = plan_label(json_get_text_or(decision, "why", ""));
 
 		json_add_count(json, "step", json_get_count(decision, "step", 0));
-		json_add_text(json, "summary", json_get_text_or(decision, "summary", ""));
+		json_add_text(json, "summary", summary);
 		json_add_text(json, "why", why);
 		json_add_text(json, "flags", json_get_text_or(decision, "flags", ""));
 		json_add_real(json, "step_s", json_get_real(decision, "step_s", NAN));
@@ -130,11 +131,12 @@ void decision_log_print(const struct decision_log *log)
 	for (size_t i = first; i < count; i++) {
 		const struct json *decision = json_at(log->list, i);
 		double factor = json_get_real(decision, "step_factor", 1);
+		SCOPED_FREE char *summary = plan_label(json_get_text_or(decision, "summary", ""));
 		SCOPED_FREE char *why = plan_label(json_get_text_or(decision, "why", ""));
 		bool drops = json_size(json_get(decision, "keeps")) > 0;
 
 		table_add(&table, "%llu", json_get_count(decision, "step", 0));
-		table_add(&table, "%s", json_get_text_or(decision, "summary", ""));
+		table_add(&table, "%s", summary);
 		add_time(&table, json_get_real(decision, "step_s", NAN));
 		add_time(&table, measured_s(&log->steps[i]));
 		table_add(&table, factor < CHOICE_FREE ? "none" : "%.0f %%", 100 * (factor - 1));

@@ -48,7 +48,7 @@ function addLines(grid, title, candidates, options) {
 	const width = Math.max(...lines.map(line => line.low ? line.width : 1));
 	const marks = runs.length === 1 ? decisionMarks(runs[0]) : [];
 	const notes = [width > 1 && `Each point is the mean of up to ${width} values${options.log ? '' : '; the band shows their range'}.`,
-		lines.some(line => line.marked >= 0) && 'The large dot marks the best checkpoint.', marks.length > 0 && 'Dashed lines mark decisions of --auto.'];
+		lines.some(line => line.marked >= 0) && 'The large dot marks the best checkpoint.', marks.length > 0 && 'Dashed lines mark changes of the synchronisation.'];
 
 	if (lines.some(line => line.x.length > 1 && line.y.some(y => y && y !== options.neutral)))
 		curves(grid, title, notes.filter(Boolean).join(' '), { lines, marks, ...options,
@@ -280,7 +280,7 @@ function addDecisions(grid, { decisions }) {
 		['Predicted step', each => time(each.step_s)], ['Measured step', each => time(each.measured_s)],
 		['Extra steps', each => each.step_factor < 1.015 ? 'none' : `${whole(100 * (each.step_factor - 1))} %`]];
 
-	addTable(grid, 'Decisions of --auto', 'Extra steps are those expected to reach the same loss as with exact averaging in every step (bsp). ' +
+	addTable(grid, decisions.some(each => each.flags) ? 'Decisions of --auto' : 'Plans', 'Extra steps are those expected to reach the same loss as with exact averaging in every step (bsp). ' +
 		(flags ? `To repeat the last choice: ${flags}` : ''), columns, decisions).classList.add('full');
 }
 

@@ -166,7 +166,7 @@ function topologyNote(run, root, schedule, svg) {
 			: 'Connected dots are ranks that average together.'),
 		schedule && racks && 'Blue groups stay within a rack; orange groups use an uplink.',
 		schedule && drawn < schedule.period && `${schedule.period - drawn} more steps of the cycle are not shown.`,
-		schedule && schedule.adapts && 'These are the planned groups; they can change during the run if link rates change.',
+		schedule && schedule.adapts && 'These are the groups of the latest plan; they can change during the run if link rates change.',
 		...root.others.map(rack => `Also shared by ${rack.members.map(i => run.topology.hosts[i].name).join(', ')}: ${rateLabels(rack, bits).join(' ')}.`),
 	].filter(Boolean).join(' ');
 }

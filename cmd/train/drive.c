@@ -19,6 +19,7 @@
 #include "cmd/train/inputs/train_inputs.h"
 #include "cmd/train/inputs/train_snapshot.h"
 #include "cmd/train/inputs/train_unsent.h"
+#include "cmd/train/plan/replans.h"
 #include "cmd/train/plan/train_plan.h"
 #include "cmd/train/state/train.h"
 #include "cmd/train/state/train_files.h"
@@ -258,9 +259,10 @@ static bool acquire_network(struct drive *drive)
 static bool make_plan(struct drive *drive)
 {
 	struct train *train = drive->train;
+	struct error err;
 
 	if (drive_check(drive, train_plan_make(train)))
-		return true;
+		return replans_rewind(train, &err) == 0 || drive_fail(drive, &err);
 	provision_remove_archive(&drive->sessions, provision_archive(&train->files),
 				 train->flags->fanout);
 	return false;

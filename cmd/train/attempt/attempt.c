@@ -13,6 +13,7 @@
 #include "cmd/train/attempt/command.h"
 #include "cmd/train/attempt/detach.h"
 #include "cmd/train/attempt/train_privacy.h"
+#include "cmd/train/plan/replans.h"
 #include "cmd/train/plan/train_diagram.h"
 #include "cmd/train/plan/train_layout.h"
 #include "cmd/train/plan/train_plan.h"
@@ -318,6 +319,17 @@ static int outlined(void *arg, const char *outline, struct buf *answer, struct e
 	return status;
 }
 
+static int take_replan(void *arg, const struct json *message, struct error *err)
+{
+	struct attempt *attempt = arg;
+	struct supervise *supervise = &attempt->launched.supervise;
+
+	if (replans_add(attempt->train, message, supervise->steps_before, err) < 0)
+		return -1;
+	progress_plan(supervise->progress, train_plan_prediction(attempt->train));
+	return 0;
+}
+
 void attempt_refresh(struct attempt *attempt)
 {
 	json_free(attempt->collect.likeness.decisions);
@@ -361,6 +373,8 @@ static struct launch new_launch(struct attempt *attempt, struct train *train)
 			       .grace_s = train->flags->grace_s,
 			       .script = { .has_stacks = job_kind(job)->runs_python,
 					   .stall_s = job->params.stall_s },
+			       .decided = job_kind(job)->synchronises ? take_replan : NULL,
+			       .decided_arg = attempt,
 			       .begun = begun,
 			       .admit = train_counts_rounds(train) ? reserve_privacy : NULL,
 			       .begun_arg = attempt },
