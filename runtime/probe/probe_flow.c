@@ -22,7 +22,7 @@ enum { PINGS = 50 };			/* per step, at most */
 #define PINGS_LEAST_S 0.2		/* time in which up to PINGS_LEAST pings are sent */
 enum { PINGS_LEAST = 5 };
 enum { UNSTRIPED = 256 << 10 }; /* the transport spreads longer messages over all streams */
-enum { TAG_DATA = 1, TAG_WISH, TAG_PING, TAG_PONG };
+enum { TAG_DATA = 1, TAG_WISH, TAG_PING, TAG_PONG = 11 }; /* 4 to 7 would set NET_TAG_SCRIPT */
 
 static uint64_t probe_flow_tag_of(const struct probe_flow *flow, uint64_t kind)
 {
@@ -191,7 +191,7 @@ int probe_flow_receive(struct probe_flow *flow, struct error *err)
 	r->bytes = xmalloc(PROBE_CHUNK_MOST);
 	status = probe_flow_receive_bytes(r, err);
 	if (status < 0)
-		net_abort(flow->site->net, err->text); /* no requests are posted after the waits */
+		net_revoke(flow->site->net, err->text); /* no requests are posted after the waits */
 	if (ring_finish(&r->in, flow->site->net, status ? IGNORE_ERROR : err) < 0 ||
 	    ring_finish(&r->wishes, flow->site->net, status ? IGNORE_ERROR : err) < 0)
 		status = -1;
@@ -247,7 +247,7 @@ int probe_flow_send(struct probe_flow *flow, struct error *err)
 		}
 	}
 	if (status < 0)
-		net_abort(site->net, err->text);
+		net_revoke(site->net, err->text);
 	if (ring_finish(out, site->net, status ? IGNORE_ERROR : err) < 0)
 		status = -1;
 	return status;

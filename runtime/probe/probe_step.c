@@ -229,7 +229,7 @@ static int run_step(struct probe_team *team, const struct survey_step *step,
 	int status = step->kind == SURVEY_FLOWS ? await_rates(team, step, threads, err) : 0;
 
 	if (status < 0)
-		net_abort(team->net, err->text);
+		net_revoke(team->net, err->text);
 	return probe_threads_end(threads, results, bytes, status ? IGNORE_ERROR : err) < 0 ? -1
 											   : status;
 }
@@ -244,7 +244,7 @@ int probe_team_lead(struct probe_team *team, const struct survey_step *step,
 	for (int i = 1; i < net_world(team->net) && status == 0; i++)
 		status = gather_results(team, step, i, results, err);
 	if (status < 0)
-		net_abort(team->net, err->text);
+		net_revoke(team->net, err->text);
 	return status;
 }
 

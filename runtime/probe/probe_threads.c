@@ -139,7 +139,7 @@ struct probe_threads *probe_threads_begin(const struct probe_site *site,
 			continue;
 		error_set(&err, "cannot start the network probe threads");
 		probe_threads_fail(threads, &err);
-		net_abort(site->net, err.text);
+		net_revoke(site->net, err.text);
 		break;
 	}
 	return threads;
