@@ -57,9 +57,8 @@ static const struct opt options[] = {
 	{ "group", OPT_COUNT, offsetof(struct params, schedule.group), "2",
 	  "group size for the random and rotating schedules", .min = 2, .max = 65535 },
 	{ "replan", OPT_COUNT, offsetof(struct params, replan), "50",
-	  "steps between checks on whether link speeds have changed enough to regroup the ranks; "
-	  "0: never",
-	  .min = 0, .max = 1e6 },
+	  "slow steps after which the run measures the links and plans again; 0: never", .min = 0,
+	  .max = 1e6 },
 	{ "islands", OPT_CHOICE, offsetof(struct params, islands), "planned",
 	  "whether the plan may keep groups together, which then sum their gradients exactly",
 	  .choices = island_choices },
@@ -83,6 +82,11 @@ static const struct sync_array arrays[] = {
 static bool wants_plan(const void *params)
 {
 	return ds_schedule_wants_plan(&((const struct params *)params)->schedule);
+}
+
+static size_t replan_steps(const void *params)
+{
+	return wants_plan(params) ? ((const struct params *)params)->replan : 0;
 }
 
 static bool allows_islands(const struct params *given)
@@ -332,6 +336,7 @@ const struct sync_strategy sync_ds_sync = {
 		      .imply = ds_schedule_imply,
 		      .advise = ds_sync_advise,
 		      .wants_plan = wants_plan,
+		      .replan_steps = replan_steps,
 		      .configure = configure_plan },
 	.specialise = ds_sync_specialise,
 	.follow_plan = ds_sync_follow_plan,

@@ -165,6 +165,8 @@ struct sync_planning {
 	bool (*wants_groups)(const void *params); /* it uses the groups of a hierarchical plan */
 	bool (*wants_plan)(const void *params);	  /* the strategy uses sync_env.plan */
 	bool (*wants_links)(const void *params);  /* the strategy requires sync_env.links */
+	/* Returns the number of slow steps after which a run plans again; 0 or NULL: never. */
+	size_t (*replan_steps)(const void *params);
 	/* Sets the planner inputs that depend on the options: `momentum`, `ds_overlap` and
 	 * `islands`. */
 	void (*configure)(const void *params, struct plan_env *env);
