@@ -8,5 +8,7 @@ struct exchange;
 
 /* Fills arrays[] (at most STATE_ARRAYS) and returns their number. */
 size_t exchange_state(struct exchange *exchange, struct state_array *arrays);
+/* Copies the state of an exchange with the same scheme. */
+void exchange_copy_state(struct exchange *to, struct exchange *from);
 
 #endif

@@ -1,4 +1,4 @@
-/* Switches the strategy of an `--auto` run between steps. */
+/* Switches the strategy or the plan of a run between steps. */
 #include "runtime/train/controller.h"
 
 #include <math.h>
@@ -26,6 +26,7 @@
 #include "runtime/job/job_auto.h"
 #include "runtime/train/gate.h"
 #include "runtime/train/loop_state.h"
+#include "runtime/train/replan.h"
 #include "runtime/transport/transport.h"
 
 enum { CONTROLLER = 253 }; /* group id */
@@ -108,6 +109,25 @@ void controller_free(struct controller *controller)
 	free(controller);
 }
 
+static bool leads(const struct controller *controller)
+{
+	return controller->env.group.index == 0;
+}
+
+/* Only `--auto` needs more than the times. */
+static size_t interval_bytes(const struct controller *controller)
+{
+	return controller->env.replan ? sizeof(struct choice_report) : sizeof(struct interval);
+}
+
+/* The message counts as control traffic. */
+static void post(struct controller *controller, int member, const void *bytes, size_t length)
+{
+	net_post_send(controller->env.net, controller->env.group.ranks[member], controller->tag,
+		      bytes, length, coll_lane_next(&controller->sends));
+	controller->env.loop->metrics.start += length;
+}
+
 static int receive(struct controller *controller, int member, void *bytes, size_t length,
 		   struct error *err)
 {
@@ -143,15 +163,15 @@ static int send_report(struct controller *controller, struct error *err)
 {
 	struct net *net = controller->env.net;
 
-	if (!controller->watch && coll_lane_wait(net, &controller->sends, 1, err) < 0)
+	if (!leads(controller) && coll_lane_wait(net, &controller->sends, 1, err) < 0)
 		return -1;
-	read_abilities(controller, &controller->now.rank);
+	if (!controller->env.replan)
+		read_abilities(controller, &controller->now.rank);
 	controller->sent = controller->now;
 	controller->now = (struct interval){ 0 };
 	controller->reports_due = true;
-	if (!controller->watch)
-		net_post_send(net, 0, controller->tag, &controller->sent, sizeof(controller->sent),
-			      coll_lane_next(&controller->sends));
+	if (!leads(controller))
+		post(controller, 0, &controller->sent, interval_bytes(controller));
 	return 0;
 }
 
@@ -166,6 +186,10 @@ static void add_intervals(struct controller *controller, const struct interval *
 	for (size_t rank = 0; rank < ranks; rank++) {
 		reports[rank] = intervals[rank].report;
 		all.gpus += intervals[rank].rank.gpus;
+	}
+	if (controller->env.replan) {
+		replan_watch_add(&controller->env.replan->watch, reports, (int)ranks);
+		return;
 	}
 	for (int member = 0; member < controller->env.group.count; member++) {
 		all.host_spare = fmin(all.host_spare, intervals[member].rank.host_spare);
@@ -189,12 +213,13 @@ static int receive_reports(struct controller *controller, struct error *err)
 	SCOPED_FREE struct interval *intervals = NULL;
 
 	controller->reports_due = false;
-	if (!controller->watch)
+	if (!leads(controller))
 		return 0;
 	intervals = xcalloc((size_t)controller->env.group.count, sizeof(*intervals));
 	intervals[0] = controller->sent;
 	for (int rank = 1; rank < controller->env.group.count; rank++)
-		if (receive(controller, rank, &intervals[rank], sizeof(*intervals), err) < 0)
+		if (receive(controller, rank, &intervals[rank], interval_bytes(controller), err) <
+		    0)
 			return -1;
 	if (controller->verdict.action != CHOICE_SWITCH)
 		add_intervals(controller, intervals);
@@ -209,18 +234,22 @@ static int send_verdict(struct controller *controller, size_t step, struct error
 	SCOPED_FREE char *warning = NULL;
 
 	controller->verdict_due = true;
-	if (!controller->watch)
+	if (!leads(controller))
 		return 0;
 	if (coll_lane_wait(net, &controller->sends, SIZE_MAX, err) < 0)
 		return -1;
-	verdict->action = choice_watch_judge(controller->watch, step, &controller->next);
-	verdict->interval = choice_watch_interval(controller->watch);
-	warning = choice_watch_warning(controller->watch);
+	if (controller->env.replan) {
+		verdict->action = replan_decide(controller->env.replan, step, &controller->next);
+		verdict->interval = replan_interval(controller->env.replan);
+	} else {
+		verdict->action = choice_watch_judge(controller->watch, step, &controller->next);
+		verdict->interval = choice_watch_interval(controller->watch);
+		warning = choice_watch_warning(controller->watch);
+	}
 	if (warning)
 		outbox_send_text(controller->env.loop->metrics.outbox, CONTROL_WARNING, 0, warning);
 	for (int rank = 1; rank < controller->env.group.count; rank++)
-		net_post_send(net, controller->env.group.ranks[rank], controller->tag, verdict,
-			      sizeof(*verdict), coll_lane_next(&controller->sends));
+		post(controller, rank, verdict, sizeof(*verdict));
 	return 0;
 }
 
@@ -228,7 +257,7 @@ static int receive_verdict(struct controller *controller, struct error *err)
 {
 	controller->verdict_due = false;
 	controller->verdict = controller->sent_verdict;
-	if (controller->watch)
+	if (leads(controller))
 		return 0;
 	return receive(controller, 0, &controller->verdict, sizeof(controller->verdict), err);
 }
@@ -237,7 +266,7 @@ static int receive_verdict(struct controller *controller, struct error *err)
 static int broadcast_choice(struct controller *controller, struct error *err)
 {
 	struct net *net = controller->env.net;
-	SCOPED_JSON struct json *json = controller->watch ? choice_json(&controller->next) : NULL;
+	SCOPED_JSON struct json *json = leads(controller) ? choice_json(&controller->next) : NULL;
 	SCOPED_BUF struct buf text = { 0 };
 
 	if (json)
@@ -310,10 +339,12 @@ static int average_weights(const struct controller_env *env, const struct choice
 				  .writes = true };
 	const float *mean;
 
+	if (env->replan && plan_is_allreduce(&choice->plan)) /* the strategy keeps its state */
+		return 0;
 	if (!job_kind(env->job)->has_checkpoints) {
 		SCOPED(job_chosen_release) struct job next = { 0 };
 
-		if (job_chosen(&next, env->job, choice->settings, err) < 0)
+		if (!env->replan && job_chosen(&next, env->job, choice->settings, err) < 0)
 			return -1;
 		if (sync_is_replicated(sync) && job_strategy(&next)->replicated)
 			return 0;
@@ -332,15 +363,17 @@ static int apply(struct controller *controller, const struct choice *choice, str
 {
 	struct loop *loop = controller->env.loop;
 	bool relaxed = !sync_is_replicated(loop->sync);
+	bool sums = controller->env.replan && choice->plan.islands;
 
 	if (!choice->keeps) {
 		if (average_weights(&controller->env, choice, err) < 0 ||
 		    controller->env.rebuild(controller->env.arg, choice, err) < 0)
 			return -1;
-		if (relaxed && sync_is_replicated(loop->sync) && average_optimizer(loop, err) < 0)
+		sums |= sync_is_replicated(loop->sync);
+		if (relaxed && sums && average_optimizer(loop, err) < 0)
 			return -1;
 	}
-	if (controller->env.group.index == 0)
+	if (leads(controller))
 		announce(controller, choice);
 	if (choice->keeps)
 		gate_sleep(loop->gate, clock_now() + RESTART_S);
@@ -362,9 +395,13 @@ static int measure_again(struct controller *controller, size_t completed, struct
 
 	if (sync_drain(env->loop->sync, err) < 0)
 		return -1;
+	if (env->replan) /* a checkpoint on its way would look like congestion */
+		outbox_wait(env->loop->metrics.outbox, 0, clock_now() + net_timeout(env->net) / 2);
 	before = net_payload_sent(env->loop->net);
 	if (env->group.index < env->loop->world.count && /* the first slice */
 	    measure_links(env->links, env->plan, env->loop, err) < 0)
+		return -1;
+	if (env->replan && replan_measure(env->replan, env->links, err) < 0)
 		return -1;
 	env->loop->metrics.start += net_payload_sent(env->loop->net) - before;
 	if (controller->watch)
@@ -511,7 +548,7 @@ static int controller_start(void *arg, struct error *err)
 			controller->replayed = (size_t)(inherited - plan->choices.entries) + 1;
 		return replay(controller, first, err);
 	}
-	if (controller->env.group.index == 0)
+	if (leads(controller))
 		controller->watch = new_watch(&controller->env);
 	if (inherited && first == 0 &&
 	    controller->env.rebuild(controller->env.arg, inherited, err) < 0)
@@ -520,6 +557,21 @@ static int controller_start(void *arg, struct error *err)
 		return -1;
 	controller->now = (struct interval){ .report.steps = -1 };
 	schedule_review(controller, first + 1 + TIMED_STEPS);
+	return 0;
+}
+
+/* The plan is known, so no rank waits for a first decision. */
+static int controller_start_planned(void *arg, struct error *err)
+{
+	struct controller *controller = arg;
+
+	(void)err;
+	replan_begin(controller->env.replan);
+	controller->reviewed = true;
+	controller->verdict.interval = replan_interval(controller->env.replan);
+	controller->now = (struct interval){ .report.steps = -1 };
+	schedule_review(controller,
+			controller->env.loop->first_step + 1 + controller->verdict.interval);
 	return 0;
 }
 
@@ -583,7 +635,7 @@ static int controller_end(void *arg, size_t completed, const char *why, bool *qu
 	*quantises = env->job->plan.max_level > CHOICE_EXACT && has_slow_link(env->links);
 	if (coll_broadcast(env->net, &env->group, 0, quantises, sizeof(*quantises), err) < 0)
 		return -1;
-	if (controller->env.group.index == 0)
+	if (leads(controller))
 		announce(controller,
 			 &(struct choice){ .step = completed,
 					   .world = env->plan->world,
@@ -604,11 +656,16 @@ struct controller *controller_new(const struct controller_env *env)
 	struct controller *controller = xcalloc(1, sizeof(*controller));
 
 	controller->env = *env;
-	controller->sent.rank.flops_per_s = job_flops_per_s(env->job, env->ranks_here);
 	controller->env.group.id = CONTROLLER;
 	controller->tag = coll_tag(
 		&(struct coll_call){ .group = &controller->env.group, .kind = COLL_PAIRS });
 	controller->sends = coll_lane_new((size_t)controller->env.group.count);
+	if (env->replan) {
+		env->loop->hooks = (struct loop_hooks){ controller_start_planned, controller_step,
+							NULL, controller };
+		return controller;
+	}
+	controller->sent.rank.flops_per_s = job_flops_per_s(env->job, env->ranks_here);
 	env->loop->hooks = (struct loop_hooks){ controller_start, controller_step, controller_end,
 						controller };
 	return controller;

@@ -1,5 +1,6 @@
 /*
- * Switches the strategy, scheme and batch shares of an `--auto` run between steps.
+ * Switches the strategy, scheme and batch shares of an `--auto` run between steps, or the plan of a
+ * run with a named strategy (replan.h).
  *
  * At the end of each interval of steps, every rank sends its times to rank 0. At the end of the
  * next, rank 0 judges them (lib/plan/choice_watch.h) and sends a verdict, which the ranks read at
@@ -19,6 +20,7 @@ struct job;
 struct links;
 struct loop;
 struct rank_plan;
+struct replan;
 
 /* All pointers are borrowed. */
 struct controller_env {
@@ -29,9 +31,10 @@ struct controller_env {
 	struct loop *loop;
 	const struct job *job;
 	const struct rank_plan *plan;
-	struct links *links; /* the plan's, or measured; the controller updates them */
-	size_t ranks_here;   /* that share this host's memory */
-	double start_s;	     /* that the worker took to load its job and to connect */
+	struct replan *replan; /* NULL under `--auto` */
+	struct links *links;   /* the plan's, or measured; the controller updates them */
+	size_t ranks_here;     /* that share this host's memory */
+	double start_s;	       /* that the worker took to load its job and to connect */
 	/* Replaces the strategy, the exchange and the shares. The weights are equal on all ranks.
 	 */
 	int (*rebuild)(void *arg, const struct choice *choice, struct error *err);

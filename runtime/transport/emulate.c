@@ -49,7 +49,7 @@ struct emulator {
 	int world;
 	char **hosts; /* [world] */
 	pthread_t pacer;
-	bool paces;
+	bool paces, has_changes;
 
 	pthread_mutex_t lock; /* guards all below, and the shipments */
 	pthread_cond_t wake;
@@ -222,6 +222,7 @@ struct emulator *emulator_new(const char *path, const char *rtt_path, int world,
 		return NULL;
 	emulator = xcalloc(1, sizeof(*emulator));
 	emulator->world = world;
+	emulator->has_changes = script.count > 0;
 	emulator->hosts = xcalloc((size_t)world, sizeof(*emulator->hosts));
 	emulator->ports = xcalloc((size_t)world, sizeof(*emulator->ports));
 	pthread_mutex_init(&emulator->lock, NULL);
@@ -260,6 +261,11 @@ void emulator_free(struct emulator *emulator)
 	pthread_cond_destroy(&emulator->wake);
 	pthread_mutex_destroy(&emulator->lock);
 	free(emulator);
+}
+
+bool emulator_has_changes(const struct emulator *emulator)
+{
+	return emulator->has_changes;
 }
 
 const char *emulator_host(const struct emulator *emulator, int rank)

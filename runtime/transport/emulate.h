@@ -6,6 +6,7 @@
 #ifndef DSTRAIN_RUNTIME_EMULATE_H
 #define DSTRAIN_RUNTIME_EMULATE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 struct emulator;
@@ -31,6 +32,7 @@ struct emulator *emulator_new(const char *path, const char *rtt_path, int world,
 			      const struct opt_texts *only, double past_s, struct error *err);
 void emulator_free(struct emulator *emulator); /* after all ranks have left; may be NULL */
 const char *emulator_host(const struct emulator *emulator, int rank);
+bool emulator_has_changes(const struct emulator *emulator); /* of its rates, at any time */
 
 /* Passes a message to the transport, which must have copied it on return. */
 typedef void emulator_carry(void *arg, struct net_request *message);

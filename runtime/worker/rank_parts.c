@@ -29,10 +29,17 @@
 #include "runtime/train/ranges.h"
 #include "runtime/train/sketcher.h"
 #include "runtime/worker/rank.h"
+#include "runtime/worker/rank_replan.h"
+
+/* Returns the plan in force for all ranks, or NULL. */
+static const struct rank_plan *whole_plan(const struct rank *rank, const struct parts *parts)
+{
+	return parts->current.plan.schedule.phases ? &parts->current : rank->env->rank_plan;
+}
 
 static const struct rank_plan *plan_of(const struct rank *rank, const struct parts *parts)
 {
-	return parts->slices.plan.world ? &parts->slices.plan : rank->env->rank_plan;
+	return parts->slices.plan.world ? &parts->slices.plan : whole_plan(rank, parts);
 }
 
 static struct sync_params planned_params(const struct job *job, const struct rank_plan *rank_plan)
@@ -40,15 +47,15 @@ static struct sync_params planned_params(const struct job *job, const struct ran
 	return job_follow_plan(job, rank_plan ? &rank_plan->plan : NULL);
 }
 
-static void group_replicas(const struct rank *rank, struct parts *parts)
+/* Sets parts->world from loop.world and the plan. */
+static void order_replicas(const struct rank *rank, struct parts *parts)
 {
 	const struct rank_plan *rank_plan = plan_of(rank, parts);
-	int world = net_world(parts->net), own = net_rank(parts->net);
 	const struct partition *first = rank_plan ? rank_plan->plan.schedule.phase : NULL;
 
-	parts->ranks = xcalloc((size_t)world, sizeof(*parts->ranks));
-	parts->cost = coll_cost_default;
-	parts->loop.world = parts->world = group_world(parts->ranks, world, own);
+	coll_parts_free(parts->by_part);
+	partition_release(&parts->by_host);
+	parts->world = parts->loop.world;
 	if (first && planned_params(rank->env->job, rank_plan).order == SYNC_ORDER_PLANNED)
 		group_reorder(&parts->world, first->ranks);
 	group_by_host(&parts->by_host, &parts->world, parts->net);
@@ -57,6 +64,17 @@ static void group_replicas(const struct rank *rank, struct parts *parts)
 	parts->world.parts = parts->by_part;
 	parts->world.parents = rank_plan ? rank_plan->plan.parents : NULL;
 	parts->world.cost = &parts->cost; /* measured later; subgroups copy the pointer */
+}
+
+static void group_replicas(const struct rank *rank, struct parts *parts)
+{
+	int world = net_world(parts->net), own = net_rank(parts->net);
+
+	free(parts->ranks);
+	parts->ranks = xcalloc((size_t)world, sizeof(*parts->ranks));
+	parts->cost = coll_cost_default;
+	parts->loop.world = group_world(parts->ranks, world, own);
+	order_replicas(rank, parts);
 }
 
 void parts_build_groups(struct rank *rank, struct parts *parts)
@@ -68,18 +86,10 @@ void parts_build_groups(struct rank *rank, struct parts *parts)
 	group_replicas(rank, parts);
 }
 
-static void release_groups(struct parts *parts)
-{
-	coll_parts_free(parts->by_part);
-	partition_release(&parts->by_host);
-	free(parts->ranks);
-}
-
 void parts_narrow_groups(struct rank *rank, struct parts *parts)
 {
 	struct coll_cost cost = parts->cost;
 
-	release_groups(parts);
 	parts->net = parts->slices.net;
 	group_replicas(rank, parts);
 	parts->cost = cost;
@@ -261,7 +271,8 @@ static const struct job *current_job(const struct parts *parts)
 	return parts->backend->job ? parts->backend->job : parts->rank->env->job;
 }
 
-/* Builds the exchange and the strategy, or replaces them. */
+/* Builds the exchange and the strategy, or replaces them. If env.exchange is set, the new exchange
+ * gets its state. */
 static int build_strategy(struct parts *parts, struct sync_env env, struct error *err)
 {
 	const struct job *job = current_job(parts);
@@ -271,7 +282,10 @@ static int build_strategy(struct parts *parts, struct sync_env env, struct error
 
 	if (parts->chosen)
 		take_choice(parts, parts->chosen, &env);
-	env.exchange = parts->exchange = build_exchange(parts->rank, parts, job);
+	parts->exchange = build_exchange(parts->rank, parts, job);
+	if (env.exchange)
+		exchange_copy_state(parts->exchange, env.exchange);
+	env.exchange = parts->exchange;
 	if (before)
 		exchange_continue(parts->exchange, before);
 	if (before && !loop->sync && exchange_residual(env.exchange)) /* a rank was lost */
@@ -319,6 +333,44 @@ int parts_reset_sync(void *arg, struct error *err)
 
 	env.common = parts->backend->weight;
 	return build_strategy(parts, env, err);
+}
+
+/* Compressed sums only change their order, so the strategy and its residuals stay. The errors of
+ * compressed averages are in the weights. */
+static int replace_plan(void *arg, const struct choice *choice, struct error *err)
+{
+	struct parts *parts = arg;
+	SCOPED(plan_release) struct plan before = parts->current.plan;
+	struct sync_env env;
+
+	plan_copy(&parts->current.plan, &choice->plan);
+	order_replicas(parts->rank, parts);
+	parts_take_planned_cost(&parts->current, &parts->cost);
+	parts->sync_env.plan = &parts->current.plan;
+	if (plan_is_allreduce(&before) && exchange_is_lossy(parts->exchange))
+		return 0;
+	env = parts->sync_env;
+	env.common = parts->backend->weight;
+	env.exchange = parts->exchange;
+	return build_strategy(parts, env, err);
+}
+
+/* Slices and NCCL have groups of their own. */
+static void watch_plan(struct rank *rank, struct parts *parts)
+{
+	if (parts->net != parts->all || parts->sync_env.summing)
+		return;
+	if (!rank_replan_init(&parts->replan, &parts->current, rank, &parts->loop))
+		return;
+	parts->controller = controller_new(&(struct controller_env){ .loop = &parts->loop,
+								     .net = parts->net,
+								     .group = parts->loop.world,
+								     .job = rank->env->job,
+								     .plan = &parts->current,
+								     .replan = &parts->replan,
+								     .links = &parts->links,
+								     .rebuild = replace_plan,
+								     .arg = parts });
 }
 
 static int build_controller(struct rank *rank, struct parts *parts, struct error *err)
@@ -423,6 +475,7 @@ int parts_build_sync(struct rank *rank, struct parts *parts, const struct sync_b
 					  .net = parts->all,
 					  .rank = rank->rank,
 					  .loss_scale = loop->backend->report.loss_scale };
+	watch_plan(rank, parts);
 	return start_sync(parts, err);
 }
 
@@ -453,10 +506,11 @@ int parts_drop_ranks(void *arg, const char *lost, struct error *err)
 		dropped += lost[rank];
 	}
 	controller_free(TAKE(parts->controller));
+	loop->hooks = (struct loop_hooks){ 0 };
 	sync_free(TAKE(loop->sync));
 	rank_choice_free(TAKE(parts->chosen));
 	rank_slices_drop(&parts->slices, parts->all, lost, slices ? slices : 1,
-			 parts->rank->env->rank_plan);
+			 whole_plan(parts->rank, parts));
 	parts_narrow_groups(parts->rank, parts);
 	loop->world.cost = &parts->cost;
 	loop->net = env->net = parts->net;
@@ -502,5 +556,9 @@ void parts_release(struct parts *parts)
 	free(parts->slots);
 	free(parts->label_counts);
 	shares_release(&parts->shares);
-	release_groups(parts);
+	coll_parts_free(parts->by_part);
+	partition_release(&parts->by_host);
+	free(parts->ranks);
+	rank_plan_release(&parts->current);
+	choice_release(&parts->replan.next);
 }

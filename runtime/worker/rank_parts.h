@@ -7,6 +7,7 @@
 #include "runtime/backend/share.h"
 #include "runtime/coll/coll_cost.h"
 #include "runtime/train/loop.h"
+#include "runtime/train/replan.h"
 #include "runtime/worker/rank_mesh.h"
 #include "runtime/worker/rank_slices.h"
 
@@ -40,6 +41,10 @@ struct parts {
 	struct rank_choice *chosen; /* NULL: the job names its strategy */
 	struct controller *controller;
 	struct links links;
+
+	/* For replacing the plan of a named strategy. */
+	struct rank_plan current; /* world 0: the plan never changes */
+	struct replan replan;
 };
 
 /* Needs parts->all. The world has the plan's order if the recipe asks for it. */

@@ -232,7 +232,7 @@ static int train(struct rank *rank, struct parts *parts, size_t *completed, stru
 	if (take_state(rank, parts, err) < 0)
 		return -1;
 	recovery_init(&loop->recovery, &loop->parts, loop->first_step,
-		      (!loop->parts.replicated || loop->hooks.step) && loop->world.count > 1);
+		      (!loop->parts.replicated || parts->chosen) && loop->world.count > 1);
 	if (loop->recovery.lock) {
 		state_lock_hold(loop->recovery.lock);
 		checkpoint_memory_release(rank->memory);
