@@ -243,7 +243,11 @@ static void probe_print_text(const struct probe *probe, const char *why)
 
 	if (!report->has_links)
 		return;
-	diagram_print(&(struct diagram){ .links = &report->links, .complete = verbose });
+	if (report->links.incomplete)
+		printf("the structure of the network is uncertain; the rates below may be too "
+		       "low\n");
+	else
+		diagram_print(&(struct diagram){ .links = &report->links, .complete = verbose });
 	printf("\n");
 	if (verbose || report->links.hosts <= MAP_HOSTS)
 		print_map(&report->links, &flags->train.common);
@@ -255,7 +259,8 @@ static void probe_print_text(const struct probe *probe, const char *why)
 	if (flags->against)
 		links_table_changes(&probe->before, &report->links);
 	printf("measured %zu flows in %zu steps, %.1f s, %s sent%s\n", report->flows, report->steps,
-	       report->done_s, units_show_bytes(report->bytes).text, why ? "; incomplete" : "");
+	       report->done_s, units_show_bytes(report->bytes).text,
+	       why || report->links.incomplete ? "; incomplete" : "");
 }
 
 static int save(const struct probe *probe, const char *why, struct error *err)
@@ -271,7 +276,7 @@ static int save(const struct probe *probe, const char *why, struct error *err)
 	json_print(json, 1, &text);
 	if (file_write(path, text.data, text.length, err) < 0)
 		return -1;
-	if (why)
+	if (why || report->links.incomplete)
 		log_warn("'%s' is incomplete: it contains only the measurements made before the "
 			 "probe ended",
 			 path);
@@ -324,7 +329,7 @@ static int report_result(const struct probe *probe, enum supervise_end end, cons
 		probe_print_json(probe, status, incomplete);
 	else
 		probe_print_text(probe, incomplete);
-	if (end == SUPERVISE_DONE && status == EXIT_DONE)
+	if (status == EXIT_DONE && !probe->launched.report.links.incomplete)
 		suggest_plan(probe->flags);
 	return status;
 }
@@ -406,8 +411,8 @@ const struct command probe_command = {
 	.flags = probe_flag_table,
 	.flags_size = sizeof(struct probe_flags),
 	.summary = "Measure bandwidth, latency and shared links between hosts",
-	.details = "Starts a worker on every host and measures the round-trip time and bandwidth "
-		   "of every pair. Then sends several flows at once to find shared segments such "
+	.details = "Starts a worker on every host and measures round-trip times and bandwidths. "
+		   "Sends several flows at once to find shared segments such "
 		   "as NICs, rack uplinks and switches. With a single host, such as local:4, "
 		   "measures between its slots.\n"
 		   "Shows the racks and the bottleneck first; --verbose adds every pair and "

@@ -137,8 +137,8 @@ void links_table_segments(const struct links *links, bool complete, bool all)
 	if (all && links->segment_count > 0)
 		print_segments(links);
 	if (!complete)
-		printf("the search for shared bottlenecks is incomplete; increase --seconds or "
-		       "--bytes\n");
+		printf("the search for shared bottlenecks is incomplete; raise the limits, "
+		       "such as --seconds, or use idle hosts\n");
 	else if (links->segment_count == 0)
 		printf("no shared bottlenecks found\n");
 }
@@ -222,8 +222,7 @@ void links_table_unsure(const struct links *links, const int *streams)
 
 	print_names("not measured (increase --seconds or --bytes)",
 		    name_pairs(links, streams, DOUBT_UNKNOWN));
-	print_names("not measured, estimated from similar pairs",
-		    name_pairs(links, streams, DOUBT_ESTIMATED));
+	print_names("inferred from the shared links", name_pairs(links, streams, DOUBT_ESTIMATED));
 	for (size_t i = 0; i < links->segment_count; i++) {
 		const struct link_segment *segment = &links->segments[i];
 

@@ -1,293 +1,374 @@
-/* Survey of a network: a sequence of stages, each of which requests steps until its results are
- * precise. */
+/*
+ * Survey of a network. After every trial, a tree of links is fitted to all readings, and the next
+ * trial tries to refute it: an overload shows whether a link exists, and a check with random flows
+ * whether one is missing. Flows that the tree cannot explain are repeated. The survey is complete
+ * when all links have held, and enough checks have passed.
+ */
 #include "lib/survey/survey.h"
 
-#include <assert.h>
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/memory.h"
+#include "lib/base/numbers.h"
 #include "lib/base/scoped.h"
-#include "lib/links/flow.h"
 #include "lib/survey/survey_inside.h"
 
-/* Framing and the acknowledgements of other flows lower all readings of a link alike, so repeated
- * readings do not narrow an interval below this. */
-#define LEAST_SPREAD 0.03
+#define OVERHEAD_S   0.09 /* start and end of a step's flows, agreement of the ranks */
+#define PING_S	     0.02
+#define FAR_S	     0.01 /* round trip from which concurrent pings do not disturb each other */
+#define WINDOW_BYTES 6e4  /* at least: on a slower link, single packets matter */
+#define SUSPECT	     0.8  /* usage of its fullest channel below which a flow is unexplained */
 
-/* A stage, with an estimate of its steps. */
-struct stage {
-	bool (*plan)(struct survey *survey);
-	double (*steps)(const struct survey *survey);
-	bool contends; /* measures competing flows */
+enum { STEP_TRIPS = 12 }; /* round trips of a trial apart from its window */
+enum { PING_ROUNDS = 24 };
+enum { FEW_HOSTS = 5 };	  /* all of their pairs are measured */
+enum { REPEATS = 3 };	  /* trials in which a flow must be slow to rule out noise */
+enum { ODD_PAIRS = 3 };	  /* pairs with limits of their own that make a network irregular */
+enum { MORE_CHECKS = 4 }; /* factor by which supposed links can extend the checks */
+enum { SETBACKS = 12 };	  /* plus two per host, after which the survey gives up */
+/* An adaptive limit allows so many trials and seconds for each host, and for EXTRA_HOSTS more. */
+enum { HOST_TRIALS = 6, HOST_SECONDS = 10, EXTRA_HOSTS = 10 };
+
+static const char *const purposes[] = {
+	[SURVEY_TRIPS] = "round trips",	    [SURVEY_OPENING] = "pairs",
+	[SURVEY_OVERLOAD] = "shared links", [SURVEY_PAIRS] = "pairs",
+	[SURVEY_CHECK] = "spot checks",	    [SURVEY_REPEAT] = "slow flows",
+	[SURVEY_ALONE] = "slow flows",
 };
 
-static double rounds_steps(const struct survey *survey)
+static void order_by_group(struct survey *survey)
 {
-	double hosts = (double)survey->hosts;
+	SCOPED_FREE bool *placed = xcalloc(survey->hosts, sizeof(*placed));
+	char **groups = survey->groups;
+	size_t count = 0;
 
-	return hosts > SURVEY_LARGE ? 4 * log2(hosts) : hosts - 1;
-}
+	for (size_t first = 0; first < survey->hosts; first++)
+		for (size_t host = first; host < survey->hosts; host++) {
+			bool same = groups[first] && groups[host] &&
+				    strcmp(groups[first], groups[host]) == 0;
 
-static double flow_rounds_steps(const struct survey *survey)
-{
-	return rounds_steps(survey) * ceil((double)survey->hosts / 2 / (double)survey->at_once);
-}
-
-static double few_steps(const struct survey *survey)
-{
-	return survey->hosts > 2 ? 6 : 2;
-}
-
-/* Two steps in each direction per known cluster, and more for each segment found. */
-static double segments_steps(const struct survey *survey)
-{
-	return 6 * (double)survey->suspect_count;
-}
-
-static double search_steps(const struct survey *survey)
-{
-	return survey->hosts > 2 ? 6 + 2 * (double)survey->hosts / (double)survey->at_once : 0;
-}
-
-/*
- * The flows of the busiest segment run one after the other if each fills it. Before any results,
- * half of the pairs are expected to need another reading, as the rounds read each in one direction.
- */
-static double settle_steps(const struct survey *survey)
-{
-	double all = 0, busiest = 0;
-
-	for (size_t s = 2 * survey->hosts; s < survey->model.segment_count; s++) {
-		const struct link_segment *segment = &survey->model.segments[s];
-		double load = 0;
-
-		for (int from = 0; from < (int)survey->hosts; from++)
-			for (int to = 0; to < (int)survey->hosts; to++)
-				if (link_crosses(segment, from, to) &&
-				    survey_unsettled(survey, from, to))
-					load += fmin(survey_room(survey, from, to) /
-							     segment->bytes_per_s,
-						     1);
-		busiest = fmax(busiest, load);
-	}
-	for (int from = 0; from < (int)survey->hosts; from++)
-		for (int to = 0; to < (int)survey->hosts; to++)
-			all += survey_unsettled(survey, from, to);
-	if (survey->taken == 0)
-		all /= 2;
-	return fmax(busiest, all / (double)survey->at_once) * 1.2;
-}
-
-static const struct stage stages[] = {
-	{ survey_pings, rounds_steps, false },
-	{ survey_climb, few_steps, false },
-	{ survey_rounds, flow_rounds_steps, false },
-	{ survey_levels, few_steps, false },
-	{ survey_segments, segments_steps, true },
-	{ survey_blocks, few_steps, true },
-	{ survey_nics, few_steps, true },
-	{ survey_search, search_steps, true },
-	{ survey_settle, settle_steps, false },
-};
-
-static void suspect_groups(struct survey *survey)
-{
-	SCOPED_FREE bool *members = xcalloc(survey->hosts, sizeof(*members));
-
-	for (size_t host = 0; survey->groups && host < survey->hosts; host++) {
-		const char *group = survey->groups[host];
-
-		for (size_t other = 0; group && other < survey->hosts; other++) {
-			const char *its = survey->groups[other];
-
-			members[other] = its && strcmp(its, group) == 0;
-		}
-		if (group)
-			survey_suspect(survey, members, SUSPECT_GUESSED);
-	}
-}
-
-static void add_nics(struct survey *survey)
-{
-	survey->nics = xcalloc(2 * survey->hosts, sizeof(*survey->nics));
-	for (size_t host = 0; host < survey->hosts; host++)
-		for (enum survey_direction way = 0; way < SURVEY_DIRECTIONS; way++) {
-			const char *name = survey->links.names[host];
-			char *full = xasprintf("%s.%s", name, way == SURVEY_UP ? "up" : "down");
-			struct link_segment *nic =
-				links_add_segment(&survey->model, full, INFINITY);
-
-			for (size_t other = 0; other < survey->hosts; other++) {
-				nic->from[other] = (other == host) == (way == SURVEY_UP);
-				nic->to[other] = !nic->from[other];
-			}
-			survey->nics[2 * host + way].fan = 2;
-			free(full);
+			if (placed[host] || (host != first && !same))
+				continue;
+			placed[host] = true;
+			survey->order[count++] = (int)host;
 		}
 }
 
 struct survey *survey_new(const char *const *names, size_t hosts,
 			  const struct survey_params *params)
 {
-	struct survey *survey = xcalloc(1, sizeof(*survey));
+	struct survey *survey = xmalloc(sizeof(*survey));
 
-	survey->hosts = hosts;
-	survey->params = *params;
+	*survey = (struct survey){ .hosts = hosts,
+				   .params = *params,
+				   .ceiling = INFINITY,
+				   .groups = xcalloc(hosts, sizeof(*survey->groups)),
+				   .order = xcalloc(hosts, sizeof(*survey->order)),
+				   .pairs = xcalloc(hosts * hosts, sizeof(*survey->pairs)),
+				   .streams = xcalloc(hosts * hosts, sizeof(*survey->streams)),
+				   .suspects = xcalloc(hosts * hosts, sizeof(bool)) };
 	if (params->precision <= 0)
 		survey->params.precision = 0.05;
-	if (params->groups) {
-		survey->groups = xcalloc(hosts, sizeof(*survey->groups));
-		for (size_t i = 0; i < hosts; i++)
-			if (params->groups[i])
-				survey->groups[i] = xstrdup(params->groups[i]);
+	for (size_t host = 0; host < hosts; host++) {
+		if (params->groups && params->groups[host])
+			survey->groups[host] = xstrdup(params->groups[host]);
+		survey_add_link(survey, SURVEY_NIC)->inside[host] = true;
 	}
+	survey_add_link(survey, SURVEY_MACHINE);
+	survey_add_link(survey, SURVEY_RELAY);
+	order_by_group(survey);
 	links_init(&survey->links, names, hosts);
-	links_init(&survey->model, names, hosts);
-	add_nics(survey);
-	survey->measured = xcalloc(hosts * hosts, sizeof(*survey->measured));
-	for (size_t i = 0; i < hosts * hosts; i++)
-		survey->measured[i].best = survey->measured[i].hint = NAN;
-	survey->streams = xcalloc(hosts * hosts, sizeof(*survey->streams));
-	survey->sites = xcalloc(hosts, sizeof(*survey->sites));
-	survey->limit_s = params->seconds;
-	survey->silent = xcalloc(hosts, sizeof(*survey->silent));
-	survey->at_once = hosts > 3 ? hosts / 2 : 1;
-	if (params->concurrent && params->concurrent < survey->at_once)
-		survey->at_once = params->concurrent;
-	survey->ceiling = INFINITY;
-	survey->slower = 1;
-	suspect_groups(survey);
+	survey->links.incomplete = !params->compute_only;
 	return survey;
 }
 
-/* Takes rates that were not read without competing flows, or not at all, from the model. In a
- * wide-area network, only a reading between the same two sites supports such an estimate. */
-static void infer_pairs(struct survey *survey)
+static size_t opening_trials(const struct survey *survey)
 {
-	for (int from = 0; from < (int)survey->hosts; from++)
-		for (int to = 0; to < (int)survey->hosts; to++) {
-			struct link_pair *pair = links_pair(&survey->links, from, to);
-			const struct measured *measured = survey_measured(survey, from, to);
-			double rate = fmin(links_pair(&survey->model, from, to)->bytes_per_s,
-					   survey_room(survey, from, to));
-
-			if (!survey_works(survey, from, to) || rate >= SURVEY_UNKNOWN ||
-			    measured->settled)
-				continue;
-			if (!survey_is_wide(survey))
-				pair->bytes_per_s = rate;
-			else if (measured->count == 0 &&
-				 isfinite(survey_site_rate(survey, from, to)))
-				pair->bytes_per_s = fmin(rate, survey_site_rate(survey, from, to));
-			else if (measured->count > 0 && isnan(pair->spread))
-				pair->bytes_per_s = rate;
-		}
+	return 2 * (size_t)ceil(log2((double)survey->hosts));
 }
 
-/* One flow over a long path may not fill a NIC, whose capacity is then only a lower bound. */
-static bool is_untested_nic(const struct survey *survey, size_t segment)
+/* Three hosts have no cut that could be missing. */
+static size_t needed_checks(const struct survey *survey)
 {
-	return segment < 2 * survey->hosts && survey->hosts > 2 && survey_is_wide(survey) &&
-	       survey->nics[segment].most == 0;
+	return survey->hosts < 4 || survey->params.pairs_only ? 0 : opening_trials(survey) - 2;
 }
 
-static double widened(double spread)
+/* A precision of 3 % takes longer on a slow link, though in fewer packets: 60 ms at 100 Mbit/s,
+ * 30 ms at 1 Gbit/s. A lost packet delays delivery by a round trip, so a window spans several. */
+static double window_for(double bytes_per_s, double rtt_s)
 {
-	return spread < LEAST_SPREAD ? LEAST_SPREAD : spread; /* keeps NAN */
+	double window = fmax(0.06 * pow(12.5e6 / bytes_per_s, 0.35), WINDOW_BYTES / bytes_per_s);
+
+	window = fmin(fmax(window, 0.03), 0.6);
+	return fmax(window, fmax(4 * rtt_s, fmin(12 * rtt_s, 0.6)));
 }
 
-/* Copies the segments of the model to the result. */
-static void survey_finish(struct survey *survey)
+static double step_window(const struct survey *survey)
 {
-	survey->ended = true;
-	survey->links.incomplete = survey->cut_short;
-	infer_pairs(survey);
-	for (size_t i = 0; i < survey->hosts * survey->hosts; i++)
-		survey->links.pairs[i].spread = widened(survey->links.pairs[i].spread);
-	for (size_t i = 0; i < survey->model.segment_count; i++) {
-		const struct link_segment *found = &survey->model.segments[i];
-		struct link_segment *segment;
+	double window = 0;
 
-		if (!isfinite(found->bytes_per_s) ||
-		    (survey->params.pairs_only && i >= 2 * survey->hosts))
+	for (size_t i = 0; i < survey->step.count; i++) {
+		struct survey_flow flow = survey->step.flows[i];
+		const struct survey_channel *narrowest = survey_narrowest(survey, flow);
+		double rtt_s = links_pair(&survey->links, flow.from, flow.to)->rtt_min_s;
+
+		window = fmax(window, window_for(narrowest ? narrowest->capacity : 6e6,
+						 isnan(rtt_s) ? survey->longest_rtt_s : rtt_s));
+	}
+	return window;
+}
+
+/* Continues a round-robin tournament (circle method), of which many hosts play only some rounds. */
+static void choose_pings(struct survey *survey)
+{
+	size_t hosts = survey->hosts, tables = (hosts + 1) / 2, turn = 2 * tables - 1;
+	size_t rounds = numbers_min(turn, PING_ROUNDS);
+	struct survey_step *step = &survey->step;
+
+	while (survey->pinged < rounds * tables) {
+		size_t round = survey->pinged / tables * turn / rounds,
+		       table = survey->pinged++ % tables;
+		size_t a = table == 0 ? turn : (round + table) % turn;
+		size_t b = (round + turn - table) % turn;
+
+		if (a == hosts)
 			continue;
-		segment = links_add_segment(&survey->links, found->name, found->bytes_per_s);
-		segment->spread = is_untested_nic(survey, i) ? NAN : widened(found->spread);
-		memcpy(segment->from, found->from, survey->hosts * sizeof(bool));
-		memcpy(segment->to, found->to, survey->hosts * sizeof(bool));
+		ARRAY_APPEND(step->flows, step->count, (struct survey_flow){ (int)a, (int)b });
+		if (step->count == survey->params.concurrent ||
+		    (table + 1 == tables && survey->longest_rtt_s < FAR_S))
+			return;
 	}
 }
 
-/* A test of a segment whose steps are done is evaluated even if the time is up. */
-static bool may_plan(struct survey *survey, const struct stage *stage)
+/* Leaves the step empty if the survey is complete. */
+static enum survey_purpose choose_step(struct survey *survey)
 {
-	if (!stage->contends || survey->hosts < 3)
-		return !survey_time_is_up(survey, 1) &&
-		       !(stage->contends && survey->params.pairs_only);
-	return !survey->params.pairs_only &&
-	       (!survey_must_stop(survey, 1) ||
-		(stage->plan == survey_segments && survey->test.kind != TEST_NONE));
+	struct survey_step *step = &survey->step;
+
+	if (survey->repeats > 0 && survey->repeats < REPEATS)
+		return SURVEY_REPEAT;
+	free(step->flows);
+	*step = (struct survey_step){ 0 };
+	if (survey->repeats == REPEATS) {
+		ARRAY_APPEND(step->flows, step->count, survey->worst);
+		return SURVEY_ALONE;
+	}
+	choose_pings(survey);
+	if (step->count > 0)
+		return SURVEY_TRIPS;
+	for (; step->count == 0 && survey->openings < opening_trials(survey); survey->openings++)
+		survey_choose_opening(survey, survey->openings / 2,
+				      survey->openings % 2 ? SURVEY_DOWN : SURVEY_UP);
+	if (step->count > 0)
+		return SURVEY_OPENING;
+	survey_choose_pairs(survey, survey->hosts <= FEW_HOSTS || survey->irregular ||
+					    survey->params.pairs_only);
+	if (step->count > 0)
+		return SURVEY_PAIRS;
+	survey_choose_overload(survey);
+	if (step->count > 0)
+		return SURVEY_OVERLOAD;
+	if (survey->checks < MORE_CHECKS * needed_checks(survey))
+		survey_choose_check(survey, survey->checks < needed_checks(survey));
+	return SURVEY_CHECK;
 }
 
-static void survey_plan(struct survey *survey)
+/* An adaptive limit counts trials, whose duration follows the slowest links. */
+static bool is_over_limit(const struct survey *survey)
 {
-	while (survey->stage < ARRAY_SIZE(stages) && survey->taken == survey->trial_count) {
-		const struct stage *stage = &stages[survey->stage];
-		size_t first = survey->trial_count;
+	const struct survey_params *params = &survey->params;
+	size_t scale = survey->hosts + EXTRA_HOSTS;
+	double next_s = survey->step.seconds + OVERHEAD_S + STEP_TRIPS * survey->longest_rtt_s;
 
-		survey_model(survey);
-		if (may_plan(survey, stage) && stage->plan(survey)) {
-			survey->batch = first;
-			continue;
-		}
-		if (survey->stage == 3 && survey->params.pairs_only)
-			survey_assume_segments(survey);
-		if (stage->contends)
-			survey_refine(survey);
-		survey->stage++;
-		survey->passes = 0;
-	}
+	if (survey->setbacks >= SETBACKS + 2 * survey->hosts ||
+	    (params->bytes > 0 && survey->bytes >= params->bytes))
+		return true;
+	if (params->adaptive && survey->done_s < (double)(HOST_SECONDS * scale) &&
+	    (survey->trials < HOST_TRIALS * scale || params->concurrent || survey->irregular))
+		return false;
+	return params->seconds > 0 && survey->done_s + next_s / 2 >= params->seconds;
 }
 
 bool survey_next(struct survey *survey, struct survey_step *step)
 {
-	if (survey->taken == survey->trial_count)
-		survey_plan(survey);
-	survey_set_limit(survey);
-	if (survey->taken < survey->trial_count && !survey_is_over(survey)) {
-		*step = survey->trials[survey->taken].step;
+	if (survey->ended)
+		return false;
+	survey->purpose = choose_step(survey);
+	survey->step.why = purposes[survey->purpose];
+	survey->step.kind = survey->purpose == SURVEY_TRIPS ? SURVEY_PING : SURVEY_FLOWS;
+	survey->step.seconds = survey->purpose == SURVEY_TRIPS ? PING_S : step_window(survey);
+	if (survey->step.count > 0 && !is_over_limit(survey)) {
+		*step = survey->step;
 		return true;
 	}
-	if (!survey->ended) {
-		survey->cut_short |= survey->hosts > 2 && survey->stage + 1 < ARRAY_SIZE(stages);
-		survey_model(survey);
-		survey_finish(survey);
-	}
+	survey->ended = true;
+	survey->links.incomplete = survey->step.count > 0 || !survey_is_tree(survey) ||
+				   (survey->params.concurrent == 1 && needed_checks(survey) > 0);
+	survey_write_result(survey);
 	return false;
+}
+
+static void take_ping(struct survey *survey, struct survey_flow flow,
+		      const struct survey_result *result)
+{
+	struct link_pair *pair = links_pair(&survey->links, flow.from, flow.to);
+
+	pair->rtt_s = result->rtt_s;
+	pair->rtt_min_s = result->rtt_min_s;
+	survey_pair(survey, flow)->failed = isnan(result->rtt_s);
+	survey_pair(survey, flow)->relayed = result->relayed;
+	survey->longest_rtt_s = fmax(survey->longest_rtt_s, result->rtt_min_s);
+}
+
+static void take_rate(struct survey *survey, struct survey_flow flow,
+		      const struct survey_result *result)
+{
+	struct survey_pair *pair = survey_pair(survey, flow);
+	struct survey_reading reading = { .flow = flow,
+					  .trial = survey->trials,
+					  .rate = result->bytes_per_s,
+					  .spread = result->spread };
+
+	pair->tries += survey->purpose == SURVEY_PAIRS || survey->purpose == SURVEY_ALONE;
+	if (!isfinite(reading.rate) || reading.rate <= 0)
+		return;
+	ARRAY_APPEND(survey->readings, survey->reading_count, reading);
+	pair->second = fmax(pair->second, fmin(pair->best, reading.rate));
+	pair->best = fmax(pair->best, reading.rate);
+	pair->relayed = result->relayed;
+	pair->tested |= survey->purpose == SURVEY_ALONE ||
+			(survey->purpose == SURVEY_PAIRS && survey->irregular);
+	survey->fastest = fmax(survey->fastest, reading.rate);
+	survey->streams[pair - survey->pairs] = result->streams;
+	survey->links.pairs[pair - survey->pairs].bytes_per_s = pair->best;
+}
+
+/* The readings of the last trial start at `first`. */
+static void judge_overloads(struct survey *survey, size_t first)
+{
+	for (size_t c = 0; c < 2 * survey->link_count; c++) {
+		struct survey_channel *channel = survey_channel(survey, c);
+		double load = 0;
+
+		for (size_t r = first; r < survey->reading_count; r++)
+			if (survey_crossing(survey, &survey->model[c / 2],
+					    survey->readings[r].flow) == c % 2)
+				load += survey->readings[r].rate;
+		if (SURVEY_FULL * load > channel->capacity) {
+			channel->tries = channel->held = 0;
+		} else if (channel->under_test) {
+			channel->tries++;
+			channel->held += load > SURVEY_FULL * channel->capacity;
+		}
+		channel->under_test = false;
+	}
+}
+
+/* True if the last trial has unexplained flows; in a repetition, if the same ones remain so. */
+static bool has_suspects(struct survey *survey, size_t first)
+{
+	double least = SUSPECT;
+
+	for (size_t r = first; r < survey->reading_count; r++) {
+		const struct survey_reading *reading = &survey->readings[r];
+		bool *suspect =
+			&survey->suspects[survey_pair(survey, reading->flow) - survey->pairs];
+
+		*suspect = (*suspect || survey->repeats == 0) && reading->usage[0] < SUSPECT;
+		if (*suspect && reading->usage[0] < least) {
+			least = reading->usage[0];
+			survey->worst = reading->flow;
+		}
+	}
+	return least < SUSPECT;
+}
+
+static bool is_steadily_slow(const struct survey *survey, struct survey_flow flow)
+{
+	const struct survey_pair *pair = survey_pair(survey, flow);
+
+	return !pair->tested && survey_pair_agrees(pair) && survey_is_slow(survey, flow);
+}
+
+static bool is_irregular(const struct survey *survey)
+{
+	size_t odd = 0;
+
+	for (int from = 0; from < (int)survey->hosts; from++)
+		for (int to = 0; to < (int)survey->hosts; to++) {
+			struct survey_flow flow = { from, to };
+
+			odd += isfinite(survey_own_limit(survey_pair(survey, flow))) &&
+			       survey_is_slow(survey, flow);
+		}
+	return odd >= ODD_PAIRS;
+}
+
+/* A cut that was unknown may have made other channels seem slow, so they are tested once more. */
+static void reopen_tests(struct survey *survey)
+{
+	survey->setbacks += survey->purpose != SURVEY_PAIRS;
+	survey->checks /= 2;
+	for (size_t c = 0; c < 2 * survey->link_count; c++) {
+		struct survey_channel *channel = survey_channel(survey, c);
+
+		if (channel->evidence < 1 && channel->tries > 1)
+			channel->tries = channel->held = 1;
+	}
+}
+
+/* An overload is not repeated, because the channels that it left in doubt get another anyway. */
+static unsigned count_repeats(struct survey *survey, size_t first)
+{
+	enum survey_purpose purpose = survey->purpose;
+
+	if (purpose == SURVEY_OPENING || purpose == SURVEY_ALONE ||
+	    (purpose == SURVEY_PAIRS && survey->irregular) || !has_suspects(survey, first))
+		return 0;
+	if (purpose != SURVEY_OVERLOAD)
+		return survey->repeats + 1;
+	return is_steadily_slow(survey, survey->worst) ? REPEATS : 0;
+}
+
+static void judge_trial(struct survey *survey, size_t first)
+{
+	judge_overloads(survey, first);
+	if (survey_fit(survey))
+		reopen_tests(survey);
+	survey->irregular = is_irregular(survey);
+	survey->checks += survey->purpose == SURVEY_CHECK;
+	survey->repeats = count_repeats(survey, first);
+	if (survey->purpose == SURVEY_REPEAT && survey->repeats == REPEATS) {
+		survey->setbacks++;
+		survey->checks /= 2;
+	}
 }
 
 void survey_take(struct survey *survey, const struct survey_result *results)
 {
-	struct survey_trial *trial = &survey->trials[survey->taken];
+	size_t first = survey->reading_count;
 
-	assert(survey->taken < survey->trial_count);
-	survey_note(survey, trial, results);
-	if (trial->step.kind == SURVEY_PING) /* its round trips were unknown until now */
-		survey_estimate(survey, trial);
-	survey->done_s += trial->cost_s;
-	survey->guessed_s += trial->cost_s;
-	survey->taken++;
+	for (size_t i = 0; i < survey->step.count; i++) {
+		struct survey_flow flow = survey->step.flows[i];
+
+		if (survey->step.kind == SURVEY_FLOWS) {
+			take_rate(survey, flow, &results[i]);
+		} else {
+			take_ping(survey, flow, &results[i]);
+			take_ping(survey, (struct survey_flow){ flow.to, flow.from }, &results[i]);
+		}
+	}
+	if (survey->step.kind == SURVEY_FLOWS) {
+		survey->trials++;
+		judge_trial(survey, first);
+	}
 }
 
 void survey_clock(struct survey *survey, double seconds, double bytes)
 {
-	survey->spent_s = survey->done_s = seconds;
-	survey->spent_bytes = bytes;
-	survey->slower = seconds / survey->guessed_s;
-	for (size_t t = survey->taken; t < survey->trial_count; t++)
-		survey->spent_s += survey->trials[t].cost_s * survey->slower;
+	survey->done_s = seconds;
+	survey->bytes = bytes;
 }
 
 const struct links *survey_links(const struct survey *survey)
@@ -302,83 +383,74 @@ const int *survey_streams(const struct survey *survey)
 
 bool survey_searched(const struct survey *survey)
 {
-	if (survey->hosts == 2 && !(survey->streams[1] && survey->streams[2]))
-		return false; /* two hosts have no search: their segments are their two rates */
-	return survey->ended && !survey->cut_short && !survey->params.pairs_only;
+	return !survey->links.incomplete && !survey->params.pairs_only;
+}
+
+/* Remaining trials if the model holds. A trial tests about a third of the hosts, or one cut. */
+static size_t trials_left(const struct survey *survey)
+{
+	size_t nics = 0, cuts = 0, checks = needed_checks(survey);
+
+	for (size_t c = 0; c < 2 * survey->link_count; c++) {
+		if (c / 2 < survey->hosts)
+			nics += survey_channel(survey, c)->tries == 0;
+		else
+			cuts += survey_is_unconfirmed(survey, c);
+	}
+	return opening_trials(survey) - survey->openings + 4 * nics / survey->hosts + 2 * cuts +
+	       checks - numbers_min(checks, survey->checks);
 }
 
 struct survey_cost survey_cost(const struct survey *survey, double bytes_per_s, double rtt_s)
 {
-	double hosts = (double)survey->hosts, steps = 0, longest = survey->params.seconds;
-	struct survey_step flows = { .kind = SURVEY_FLOWS,
-				     .seconds = survey_window(bytes_per_s, rtt_s) };
-	double each = survey_step_cost(&flows, rtt_s);
+	const struct survey_params *params = &survey->params;
+	size_t pings = numbers_min(survey->hosts - 1, PING_ROUNDS), at_once = survey->hosts / 2;
+	double trip_s = isfinite(rtt_s) ? rtt_s : 0, window = window_for(bytes_per_s, trip_s);
+	double trials = at_once ? (double)trials_left(survey) : 0;
 	struct survey_cost cost = { 0 };
 
-	for (size_t i = 1; i < ARRAY_SIZE(stages); i++)
-		if (!(stages[i].contends && survey->params.pairs_only))
-			steps += stages[i].steps(survey);
-	if (survey->hosts < 2)
-		steps = 0;
-	cost.seconds =
-		rounds_steps(survey) * (0.04 + (isfinite(rtt_s) ? 10 * rtt_s : 0)) + steps * each;
-	if (longest > 0 && cost.seconds > longest) {
-		steps *= longest / cost.seconds;
-		cost.seconds = longest;
+	if (params->pairs_only)
+		trials += 2 * (double)(survey->hosts - 1);
+	cost.seconds = (double)pings * (2 * PING_S + 4 * trip_s) +
+		       trials * (window + OVERHEAD_S + STEP_TRIPS * trip_s);
+	if (!params->adaptive && params->seconds > 0 && cost.seconds > params->seconds) {
+		trials *= params->seconds / cost.seconds;
+		cost.seconds = params->seconds;
 	}
-	cost.steps = (size_t)(steps + rounds_steps(survey));
-	cost.flows = (size_t)(steps * 0.7 * fmin(hosts, (double)survey->at_once));
-	cost.bytes = (double)cost.flows * flows.seconds * 2 * bytes_per_s;
-	if (survey->params.bytes > 0)
-		cost.bytes = fmin(cost.bytes, survey->params.bytes);
+	if (params->concurrent)
+		at_once = numbers_min(at_once, params->concurrent);
+	cost.steps = pings + (size_t)trials;
+	cost.flows = cost.steps * at_once;
+	cost.bytes = trials * (double)at_once * 2 * window * bytes_per_s;
+	if (params->bytes > 0)
+		cost.bytes = fmin(cost.bytes, params->bytes);
 	return cost;
 }
 
 double survey_left(const struct survey *survey)
 {
-	double left = 0, each = 0.09;
+	double each = survey->trials ? survey->done_s / (double)survey->trials : 2 * OVERHEAD_S;
+	double left = survey->ended ? 0 : each * (double)(trials_left(survey) + 1);
 
-	for (size_t t = survey->taken; t < survey->trial_count; t++)
-		left += survey->trials[t].cost_s;
-	if (survey->taken > 0)
-		each = survey->done_s / (double)survey->taken;
-	for (size_t i = survey->stage + 1; i < ARRAY_SIZE(stages); i++)
-		if (!(stages[i].contends && survey->params.pairs_only))
-			left += each * stages[i].steps(survey);
-	if (survey->limit_s > 0)
-		left = fmin(left, fmax(survey->limit_s - survey->done_s, 0));
-	return survey->ended ? 0 : left;
+	if (!survey->params.adaptive && survey->params.seconds > 0)
+		left = fmin(left, fmax(survey->params.seconds - survey->done_s, 0));
+	return left;
 }
 
 void survey_free(struct survey *survey)
 {
 	if (!survey)
 		return;
-	for (size_t i = 0; i < survey->trial_count; i++) {
-		free(survey->trials[i].step.flows);
-		free(survey->trials[i].rates);
-	}
-	for (size_t i = 0; i < survey->hosts * survey->hosts; i++)
-		free(survey->measured[i].readings);
-	for (size_t i = 0; i < survey->suspect_count; i++)
-		free(survey->suspects[i].members);
-	texts_free(survey->groups, survey->groups ? survey->hosts : 0);
-	free(survey->suspects);
-	free(survey->trials);
-	free(survey->measured);
+	for (size_t link = 0; link < survey->link_count; link++)
+		free(survey->model[link].inside);
+	texts_free(survey->groups, survey->hosts);
+	free(survey->order);
+	free(survey->readings);
+	free(survey->pairs);
 	free(survey->streams);
-	free(survey->sites);
-	free(survey->silent);
-	free(survey->levels.cluster);
-	free(survey->levels.doubtful);
-	free(survey->levels.up);
-	free(survey->levels.down);
-	free(survey->search.flows);
-	free(survey->search.candidates);
-	free(survey->search.members);
-	free(survey->nics);
-	flow_net_free(survey->net);
+	free(survey->suspects);
+	free(survey->model);
+	free(survey->step.flows);
 	links_release(&survey->links);
-	links_release(&survey->model);
 	free(survey);
 }

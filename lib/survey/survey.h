@@ -1,7 +1,6 @@
 /*
- * Survey of a network: requests measurements of every pair alone, and of selected concurrent flows,
- * from which it infers the segments that they share. Pure: the caller runs the steps, on real or
- * simulated hosts.
+ * Survey of a network: requests measurements of concurrent flows, from which it infers the tree of
+ * links that they share. Pure: the caller runs the steps, on real or simulated hosts.
  */
 #ifndef DSTRAIN_LIB_SURVEY_SURVEY_H
 #define DSTRAIN_LIB_SURVEY_SURVEY_H
@@ -21,14 +20,14 @@ struct survey *survey_new(const char *const *names, size_t hosts,
 bool survey_next(struct survey *survey, struct survey_step *step);
 /* Takes the results of the step that survey_next requested. */
 void survey_take(struct survey *survey, const struct survey_result *results);
-/* Sets the actual time and bytes so far, which otherwise are estimated. */
+/* Sets the time and bytes so far, to which the limits apply. */
 void survey_clock(struct survey *survey, double seconds, double bytes);
 
 /* Results so far, complete or not. Borrowed; includes segments once survey_next has returned
  * false. */
 const struct links *survey_links(const struct survey *survey);
 /* Number of streams of each pair, [hosts * hosts]. 0: the pair was not measured, and its rate is
- * either unknown or estimated from similar pairs. Borrowed. */
+ * unknown or follows from the segments. Borrowed. */
 const int *survey_streams(const struct survey *survey);
 /* True if the search for shared segments was completed, within the limits of time and bytes. */
 bool survey_searched(const struct survey *survey);

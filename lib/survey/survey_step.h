@@ -7,11 +7,11 @@
 
 struct survey_params {
 	double seconds;	   /* approximate time limit; 0: none */
-	bool adaptive;	   /* `seconds` suits a fast LAN, and is extended for slower networks */
+	bool adaptive;	   /* `seconds` is extended for slow or complex networks */
 	double bytes;	   /* approximate limit of bytes sent; 0: none */
 	double precision;  /* 95 % interval of a rate, relative: 0.05 */
 	size_t concurrent; /* limit of concurrent flows; 0: none */
-	bool pairs_only;   /* no competing flows */
+	bool pairs_only;   /* measures every pair, and reports no shared links */
 	bool compute_only; /* the links are known, so the workers skip the survey */
 	const char *const
 		*groups; /* [hosts] racks or sites if known, entries may be NULL; or NULL */
@@ -39,6 +39,7 @@ struct survey_result {
 	double rtt_s, rtt_min_s;    /* round trip of a SURVEY_PING step */
 	double bytes_per_s, spread; /* rate within the window; spread as in struct link_pair */
 	int streams;		    /* connections that a flow uses */
+	bool relayed;		    /* the pair has no direct connection */
 };
 
 #endif

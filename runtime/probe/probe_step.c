@@ -19,7 +19,7 @@
 #include "runtime/transport/transport.h"
 
 enum word { WORD_BEGIN = 1, WORD_END, WORD_DISMISS };
-enum { WORD_BYTES = 20, FLOW_BYTES = 8, RESULT_BYTES = 36, TOTAL_BYTES = 8 };
+enum { WORD_BYTES = 20, FLOW_BYTES = 8, RESULT_BYTES = 40, TOTAL_BYTES = 8 };
 
 static const uint64_t TAG_WORD = UINT64_C(8) << 52, TAG_FLOWS = UINT64_C(9) << 52,
 		      TAG_REPORT = UINT64_C(10) << 52;
@@ -173,6 +173,7 @@ static int report_results(const struct probe_team *team, const struct survey_ste
 		wire_put_f64(&text, results[i].bytes_per_s);
 		wire_put_f64(&text, results[i].spread);
 		wire_put_u32(&text, (uint32_t)results[i].streams);
+		wire_put_u32(&text, results[i].relayed);
 	}
 	return probe_step_report(team, &text, err);
 }
@@ -196,6 +197,7 @@ static int gather_results(struct probe_team *team, const struct survey_step *ste
 		results[i].bytes_per_s = wire_get_f64(&wire);
 		results[i].spread = wire_get_f64(&wire);
 		results[i].streams = (int)wire_get_u32(&wire);
+		results[i].relayed = wire_get_u32(&wire) != 0;
 	}
 	return 0;
 }

@@ -12,7 +12,7 @@
 #define PRECISE	  0.1	/* interval of a steady rate on a long path, at most */
 #define STEADY	  0.1	/* relative difference between the rates of the window's halves */
 
-enum { PARTS = 20, SETTLE_TRIPS = 15, MESSAGES_PER_STREAM = 5, LEAST_BYTES = 96 << 10 };
+enum { PARTS = 20, SETTLE_TRIPS = 15, MESSAGES_PER_STREAM = 5, LEAST_BYTES = 32 << 10 };
 /* New connections pause at false plateaus while the receiver's TCP window opens. */
 enum { COLD_TRIPS = 8 };
 

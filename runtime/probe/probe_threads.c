@@ -165,8 +165,12 @@ static void store_result(const struct member *member, struct survey_result *resu
 {
 	const struct probe_flow *flow = &member->flow;
 	struct probe_path *path = &flow->site->paths[flow->peer];
-	struct survey_result result = { flow->rtt_s, flow->rtt_min_s, NAN, NAN,
-					net_streams(flow->site->net, flow->peer) };
+	struct survey_result result = { flow->rtt_s,
+					flow->rtt_min_s,
+					NAN,
+					NAN,
+					net_streams(flow->site->net, flow->peer),
+					net_is_relayed(flow->site->net, flow->peer) };
 
 	path->rtt_min_s = fmin(path->rtt_min_s, flow->rtt_min_s);
 	if (member->meter) {

@@ -96,6 +96,18 @@ probe() {
 	assert_line --partial 'the search for shared bottlenecks is incomplete'
 }
 
+@test "an unfinished probe says so on the screen, in JSON, in its file and in a plan" {
+	"$REPO/tests/lab/networks.py" 7 --json >net.json
+	run -0 probe --emulate net.json --bytes 1KiB --save part.json
+	assert_line --partial 'the structure of the network is uncertain'
+	assert_line --partial "'part.json' is incomplete"
+	refute_line --regexp '^(network|bottleneck) '
+	probe --emulate net.json --bytes 5MB --save part.json --json >out
+	json out 'd["incomplete"] and not d["segments_complete"]'
+	run -0 ./dstrain plan --links part.json --search 0
+	assert_output --regexp 'warning: .*(incomplete|unfinished|did not finish)'
+}
+
 @test "a probe that measures no rate exits with 1 and keeps the saved file" {
 	printf '%s\n' 'hosts: 2' 'delay: 25ms' >far.yaml
 	echo earlier >links.json

@@ -28,6 +28,7 @@ struct net_sim {
 	double all;		/* bytes per second of all flows at once: the machine's own limit */
 	double overhead_s;	/* of a step */
 	bool *dead;		/* [hosts] */
+	const struct link_segment *relay; /* of `truth`; may be NULL */
 	size_t steps, flows, most_at_once;
 	double seconds, bytes;
 };
@@ -215,11 +216,15 @@ static inline void net_measure(struct net_sim *net, const struct survey_step *st
 		rtt = fmax(rtt, pair->rtt_s);
 		if (net_uniform(net) < net->outliers)
 			noise *= 0.5 + 0.3 * net_uniform(net);
-		results[i] = (struct survey_result){ pair->rtt_s * (1 + 0.1 * net_uniform(net)),
-						     pair->rtt_s, rates[i] * noise * (1 - net->low),
-						     net->spread * net->noise, 1 };
+		results[i] =
+			(struct survey_result){ pair->rtt_s * (1 + 0.1 * net_uniform(net)),
+						pair->rtt_s,
+						rates[i] * noise * (1 - net->low),
+						net->spread * net->noise,
+						1,
+						net->relay && link_crosses(net->relay, from, to) };
 		if (net->dead[from] || net->dead[to])
-			results[i] = (struct survey_result){ NAN, NAN, NAN, NAN, 0 };
+			results[i] = (struct survey_result){ NAN, NAN, NAN, NAN, 0, false };
 	}
 	for (size_t i = 0; i < step->count; i++)
 		net->bytes += step->kind == SURVEY_FLOWS ? rates[i] * (step->seconds + 0.05) : 0;

@@ -1,6 +1,7 @@
 /* A survey of networks that are known: it finds every pair and every shared segment, no others. */
 #include "tests/support/unit.h"
 
+#include "tests/support/regret.h"
 #include "tests/support/survey_net.h"
 
 static const struct survey_params usual = { .precision = 0.05 };
@@ -162,6 +163,7 @@ static size_t survey_layout(const struct layout *layout, uint64_t seed)
 		false_segments(&net, survey_links(survey));
 	print_message("%-28s seed %llu: %3zu steps, %5zu flows, %5.2f s, %zu wrong\n", layout->name,
 		      (unsigned long long)seed, net.steps, net.flows, net.seconds, wrong);
+	wrong += !survey_searched(survey);
 	wrong += layout->hosts <= 16 && !layout->shuffled && net.seconds >= 20.2;
 	survey_free(survey);
 	net_release(&net);
@@ -324,8 +326,7 @@ static void a_budget_ends_it_with_what_is_known(void **state)
 		struct links links = survey_of(&four_racks, &params, -1, &net);
 
 		assert_true(net.seconds > 0.8 * seconds[i] && net.seconds < 1.2 * seconds[i]);
-		for (size_t j = 0; j < 256; j++)
-			assert_true(j % 17 == 0 || links.pairs[j].bytes_per_s > 0);
+		assert_true(links.incomplete && links_have_any_rate(&links));
 		links_release(&links);
 		net_release(&net);
 	}
@@ -449,7 +450,7 @@ static void many_hosts_take_few_steps(void **state)
 	struct links links = survey_of(&many, &usual, -1, &net);
 
 	(void)state;
-	assert_true(net.steps < 64 * 6); /* not 64 * 63 */
+	assert_true(net.steps < 64 * 2); /* not 64 * 63 */
 	assert_int_equal(wrong_pairs(&net, &links), 0);
 	assert_int_equal(missing_segments(&net, &links), 0);
 	links_release(&links);
@@ -503,9 +504,152 @@ static void an_adaptive_limit_lets_every_pair_of_uneven_racks_be_read(void **sta
 	}
 }
 
+static const struct survey_params by_default = { .seconds = 20, .adaptive = true };
+
+static void generate(struct net_sim *net, uint64_t seed)
+{
+	SCOPED_FREE char *command = xasprintf("tests/lab/networks.py %d --json", (int)seed);
+	FILE *pipe = popen(command, "r");
+	static char text[1 << 16];
+	size_t length = fread(text, 1, sizeof(text), pipe);
+	struct links links;
+
+	assert_int_equal(pclose(pipe), 0);
+	assert_int_equal(links_parse(&links, text, length, IGNORE_ERROR), 0);
+	net_init(net, links.hosts, seed);
+	net->truth.segments = TAKE(links.segments);
+	net->truth.segment_count = links.segment_count;
+	links.segment_count = 0;
+	links_release(&links);
+}
+
+/* The short version of `tests/bench/probe --seeds`. */
+static void plans_for_generated_networks_are_within_ten_percent(void **state)
+{
+	size_t worse = 0;
+
+	(void)state;
+	for (uint64_t seed = 0; seed < 20; seed++) {
+		struct survey *survey;
+		struct net_sim net;
+		struct regret regret;
+
+		generate(&net, seed);
+		survey = net_survey(&net, &by_default);
+		assert_true(survey_searched(survey));
+		assert_int_equal(false_segments(&net, survey_links(survey)), 0);
+		regret = regret_of(&net.truth, survey_links(survey), 0);
+		print_message("seed %d: bsp %.2f, ds_sync %.2f\n", (int)seed, regret.bsp,
+			      regret.ds_sync);
+		worse += fmax(regret.bsp, regret.ds_sync) > 1.1;
+		survey_free(survey);
+		net_release(&net);
+	}
+	assert_true(worse <= 1);
+}
+
+/* Requires a complete survey with the right rates and `segments`, and releases the network. */
+static void assert_found(struct net_sim *net, size_t segments)
+{
+	struct survey *survey = net_survey(net, &by_default);
+	const struct links *links = survey_links(survey);
+
+	assert_true(survey_searched(survey));
+	assert_int_equal(wrong_pairs(net, links), 0);
+	assert_int_equal(false_segments(net, links), 0);
+	for (size_t i = 0; i < links->segment_count; i++)
+		segments -= !is_nic(&links->segments[i], links->hosts);
+	assert_int_equal(segments, 0);
+	survey_free(survey);
+	net_release(net);
+}
+
+static const struct layout eight = { "alike", 8, 40, .slow_host = -1 };
+
+static void alternating_racks_are_found_on_busy_hosts(void **state)
+{
+	static const int alternating[] = { 0, 1, 0, 1, 0, 1, 0, 1 };
+
+	(void)state;
+	for (uint64_t seed = 0; seed < 10; seed++) {
+		struct net_sim net;
+
+		lay_out(&net, &eight, seed, (int[8]){ 0 });
+		net_rack(&net, alternating, 0, 5 * NET_MBIT, 5 * NET_MBIT);
+		net.outliers = 0.1;
+		assert_found(&net, 2);
+	}
+}
+
+static void relayed_pairs_are_no_racks(void **state)
+{
+	(void)state;
+	for (size_t hidden = 2; hidden <= 8; hidden++) {
+		struct link_segment *relay;
+		struct net_sim net;
+
+		lay_out(&net, &eight, hidden, (int[8]){ 0 });
+		net.relay = relay = links_add_segment(&net.truth, "relay", 5 * NET_MBIT);
+		memset(relay->from, true, hidden);
+		memset(relay->to, true, hidden);
+		assert_found(&net, 0);
+	}
+}
+
+static void every_pair_is_measured_if_no_tree_explains_the_rates(void **state)
+{
+	(void)state;
+	for (uint64_t seed = 0; seed < 5; seed++) {
+		struct net_sim net;
+
+		lay_out(&net, &eight, seed, (int[8]){ 0 });
+		for (size_t i = 0; i < 64; i++)
+			net.truth.pairs[i].bytes_per_s = (3 + 25 * net_uniform(&net)) * NET_MBIT;
+		assert_found(&net, 0);
+	}
+}
+
+static void hosts_that_wait_for_their_cpus_have_no_segments(void **state)
+{
+	(void)state;
+	for (uint64_t seed = 0; seed < 10; seed++) {
+		struct net_sim net;
+
+		lay_out(&net, &eight, seed, (int[8]){ 0 });
+		net.all = 60 * NET_MBIT;
+		net.outliers = 0.6;
+		net.spread = 12;
+		struct survey *survey = net_survey(&net, &by_default);
+
+		assert_true(survey_searched(survey));
+		assert_int_equal(false_segments(&net, survey_links(survey)), 0);
+		assert_true(links_pair(survey_links(survey), 0, 1)->spread > 0.2);
+		survey_free(survey);
+		net_release(&net);
+	}
+}
+
+static void single_flows_leave_the_structure_uncertain(void **state)
+{
+	struct net_sim net;
+	struct links links =
+		survey_of(&four_racks, &(struct survey_params){ .concurrent = 1 }, -1, &net);
+
+	(void)state;
+	assert_true(links.incomplete && net.most_at_once == 1);
+	links_release(&links);
+	net_release(&net);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(plans_for_generated_networks_are_within_ten_percent),
+		cmocka_unit_test(alternating_racks_are_found_on_busy_hosts),
+		cmocka_unit_test(relayed_pairs_are_no_racks),
+		cmocka_unit_test(every_pair_is_measured_if_no_tree_explains_the_rates),
+		cmocka_unit_test(hosts_that_wait_for_their_cpus_have_no_segments),
+		cmocka_unit_test(single_flows_leave_the_structure_uncertain),
 		cmocka_unit_test(every_layout_comes_out_within_ten_percent),
 		cmocka_unit_test(the_same_readings_give_the_same_links),
 		cmocka_unit_test(a_host_that_does_not_answer_stays_unknown),

@@ -38,7 +38,7 @@ static struct survey *default_survey(struct net_sim *net)
 }
 
 struct score {
-	size_t pairs, close, intervals, covered;
+	size_t pairs, close, intervals, covered, complete;
 };
 
 static void add_score(struct score *score, const struct net_sim *net, const struct links *links)
@@ -57,7 +57,7 @@ static void add_score(struct score *score, const struct net_sim *net, const stru
 	}
 }
 
-static void four_hosts_are_measured_within_30_seconds_with_honest_intervals(void **state)
+static void four_hosts_are_measured_completely_with_honest_intervals(void **state)
 {
 	static const double trips[] = { 1e-3, 0.03, 0.1, 0.2, 0.3 };
 	static const double noises[] = { 0.01, 0.025, 0.05 };
@@ -74,13 +74,15 @@ static void four_hosts_are_measured_within_30_seconds_with_honest_intervals(void
 			net.noise = noises[seed % ARRAY_SIZE(noises)];
 			survey = default_survey(&net);
 			add_score(&score, &net, survey_links(survey));
-			assert_true(net.seconds < 30 || trips[i] > 0.2);
+			assert_true(net.steps < 50);
+			score.complete += survey_searched(survey);
 			survey_free(survey);
 			net_release(&net);
 		}
 		print_message("%3.0f ms: of %zu pairs, %zu within 15 %%, %zu within the interval\n",
 			      trips[i] * 1e3, score.pairs, score.close, score.covered);
 		assert_true(score.close * 100 >= score.pairs * 98);
+		assert_true(score.complete >= 57 || trips[i] > 0.2);
 		assert_int_equal(score.intervals, score.pairs);
 		assert_true(score.covered * 100 >= score.pairs * 93);
 	}
@@ -171,7 +173,7 @@ static void a_nic_that_no_flows_fill_is_not_a_segment(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(four_hosts_are_measured_within_30_seconds_with_honest_intervals),
+		cmocka_unit_test(four_hosts_are_measured_completely_with_honest_intervals),
 		cmocka_unit_test(the_uplinks_of_sites_are_found),
 		cmocka_unit_test(a_fixed_limit_is_kept_and_leaves_unmeasured_pairs_unknown),
 		cmocka_unit_test(a_nic_that_no_flows_fill_is_not_a_segment),
