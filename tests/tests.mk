@@ -38,7 +38,7 @@ $(OUT)/gpu/libcuda.so.1: $(wildcard tests/gpu/*.cc tests/gpu/*.hh runtime/gpu/*.
 	$(Q)tests/gpu/build $(@D) $(filter-out %thread,$(SANITIZE))
 $(filter $(OUT)/tests/unit/gpu%_test,$(UNITS)): | $(OUT)/gpu/libcuda.so.1
 
-$(OUT)/tests/gpu/rates $(OUT)/tests/bench/programs/groups: %: %.o $(LIBRARY)
+$(OUT)/tests/gpu/rates $(OUT)/tests/bench/programs/groups $(OUT)/tests/bench/programs/regret: %: %.o $(LIBRARY)
 	$(call say,LD)
 	$(Q)$(CC) $(LDFLAGS) -o $@ $^ $(LDLIBS)
 
