@@ -22,6 +22,7 @@
 
 enum { STEP_TRIPS = 12 }; /* round trips of a trial apart from its window */
 enum { PING_ROUNDS = 24 };
+enum { FAR_PINGS = 16 };  /* at once; busy hosts also seem far, and more would overwhelm them */
 enum { FEW_HOSTS = 5 };	  /* all of their pairs are measured */
 enum { REPEATS = 3 };	  /* trials in which a flow must be slow to rule out noise */
 enum { ODD_PAIRS = 3 };	  /* pairs with limits of their own that make a network irregular */
@@ -136,7 +137,8 @@ static void choose_pings(struct survey *survey)
 			continue;
 		ARRAY_APPEND(step->flows, step->count, (struct survey_flow){ (int)a, (int)b });
 		if (step->count == survey->params.concurrent ||
-		    (table + 1 == tables && survey->longest_rtt_s < FAR_S))
+		    (table + 1 == tables &&
+		     (survey->longest_rtt_s < FAR_S || step->count >= FAR_PINGS)))
 			return;
 	}
 }

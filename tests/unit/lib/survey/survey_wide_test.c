@@ -113,6 +113,7 @@ static void the_uplinks_of_sites_are_found(void **state)
 		add_score(&score, &net, survey_links(survey));
 		print_message("%zu hosts: %.1f s, %zu of %zu pairs within 15 %%\n",
 			      networks[i].hosts, net.seconds, score.close, score.pairs);
+		assert_true(net.most_at_once <= 24); /* also of pings */
 		assert_true(score.close * 100 >= score.pairs * 98);
 		for (size_t s = 2 * networks[i].hosts; s < net.truth.segment_count; s++)
 			assert_true(has_segment(survey_links(survey), &net.truth.segments[s]));
