@@ -5,6 +5,8 @@
 
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
+#include "lib/links/flow.h"
+#include "lib/links/sharing.h"
 #include "lib/plan/plan_draft.h"
 #include "lib/plan/spanning_tree.h"
 
@@ -220,6 +222,21 @@ static void add_spanning_tree(struct plan_draft *draft)
 	plan_list_add(draft->out, &plan);
 }
 
+/* A tree concentrates traffic where it sees no shared link, and an unfinished probe may have missed
+ * one. */
+static void add_cautious_tree(const struct plan_draft *draft)
+{
+	SCOPED(links_release) struct links shared = { 0 };
+	struct plan_draft cautious = *draft;
+
+	links_copy(&shared, &draft->links);
+	sharing_assume(&shared);
+	cautious.cost.links = &shared;
+	cautious.cost.net = flow_net_new(&shared);
+	add_spanning_tree(&cautious);
+	flow_net_free(cautious.cost.net);
+}
+
 void plan_add_bsp(struct plan_draft *draft, bool compressed)
 {
 	const struct plan_order *best = &draft->orders[ORDER_BEST];
@@ -234,7 +251,11 @@ void plan_add_bsp(struct plan_draft *draft, bool compressed)
 		add_rounds(draft, &ways[HALVING_DOUBLING]);
 		add_rounds(draft, &ways[TREE]);
 	}
-	if (!compressed && draft->env->world <= SPANNING_TREE_RANKS)
-		add_spanning_tree(draft);
+	if (!compressed && draft->env->world <= SPANNING_TREE_RANKS) {
+		if (draft->links.incomplete)
+			add_cautious_tree(draft);
+		else
+			add_spanning_tree(draft);
+	}
 	add_groups(draft, &ways[compressed ? ACROSS : HIERARCHICAL]);
 }

@@ -528,6 +528,24 @@ static void a_spanning_tree_crosses_slow_links_once_at_any_depth(void **state)
 	links_release(&links);
 }
 
+static void a_spanning_tree_assumes_the_uplinks_that_a_probe_may_have_missed(void **state)
+{
+	struct links links = racks_of((size_t[]){ 8 }, 1, 2e7, 0);
+	struct plan_env env = env_of(&links);
+	struct plan_list list;
+
+	(void)state;
+	for (size_t from = 0; from < links.hosts; from++)
+		for (size_t to = 0; to < links.hosts; to++)
+			links_pair(&links, from, to)->bytes_per_s = from / 2 == to / 2 ? 2e7 : 1e6;
+	env.search_s = 0;
+	links.incomplete = true;
+	list = built(&env);
+	assert_near(spanning_tree_of(&list)->comm_s, 2, 0.1); /* a chain of four racks */
+	plan_list_release(&list);
+	links_release(&links);
+}
+
 static void stored_parents_must_form_one_tree(void **state)
 {
 	int wrong[][3] = { { 1, 2, 0 }, { 0, 1, 0 }, { 0, 2, 1 }, { 0, 0, 3 } };
@@ -551,6 +569,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_spanning_tree_crosses_slow_links_once_at_any_depth),
+		cmocka_unit_test(a_spanning_tree_assumes_the_uplinks_that_a_probe_may_have_missed),
 		cmocka_unit_test(stored_parents_must_form_one_tree),
 		cmocka_unit_test(plans_of_any_network_are_valid_and_no_worse_than_a_ring),
 		cmocka_unit_test(plans_of_many_ranks_per_host_are_valid),
