@@ -1,6 +1,7 @@
 #!/usr/bin/env bats
 # Uploads follow a probe, and commands reuse it. The hosts are listed alternately from two racks.
 # bats file_tags=long
+# Slow: two probes run to their end, because only finished probes are cached.
 
 load ../support/lab
 
