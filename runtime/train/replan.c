@@ -22,6 +22,7 @@ enum { FIRST_INTERVAL = 4, LIKELY_STEPS = 200 }; /* steps; the latter if the len
 static const double REPORT_S = 0.25; /* between reports; longer than a round trip */
 static const double HOST_S = 1.5;    /* expected duration of a probe, for each host */
 static const double PRECISION = 0.05;
+static const double RELIEF = 0.75; /* ratio of communication times that is worth a return */
 static const double SEARCH_S = 1;
 static const double PAUSE = 2; /* least training between measurements, relative to their duration */
 
@@ -37,6 +38,8 @@ void replan_begin(struct replan *replan)
 								    &replan->current->plan),
 				       .probe_s = HOST_S * (double)replan->current->links.hosts };
 	replan_watch_expect(&replan->watch, measured ? &replan->current->plan : NULL);
+	if (replan->current->plan.schedule.phases)
+		plan_copy(&replan->first, &replan->current->plan);
 }
 
 static double count_steps_left(const struct replan *replan, size_t step)
@@ -74,7 +77,11 @@ size_t replan_interval(const struct replan *replan)
 
 static void warn_user(const struct replan *replan, const char *text)
 {
-	outbox_send_text(replan->loop->metrics.outbox, CONTROL_WARNING, 0, text);
+	const struct metrics *metrics = &replan->loop->metrics;
+	SCOPED_FREE char *line =
+		xasprintf("step %llu: %s", (unsigned long long)metrics->last.step, text);
+
+	outbox_send_text(metrics->outbox, CONTROL_WARNING, 0, line);
 }
 
 /* Runs a step of the survey on the first rank of each host. */
@@ -138,6 +145,16 @@ static struct plan price_current(const struct replan *replan, const struct plan_
 	return plan;
 }
 
+/* True if the first plan would be faster again. */
+static bool has_recovered(const struct replan *replan, const struct plan *current,
+			  const struct plan_env *env)
+{
+	struct plan first = replan->first;
+
+	plan_reprice(&first, env);
+	return replan_is_faster(&first, current);
+}
+
 static void plan_again(struct replan *replan, const struct plan_env *env)
 {
 	SCOPED(plan_list_release) struct plan_list list = { 0 };
@@ -151,6 +168,8 @@ static void plan_again(struct replan *replan, const struct plan_env *env)
 		warn_user(replan, "keeping the plan, because no other is clearly faster");
 		return;
 	}
+	replan->watch.may_return =
+		replan->first.comm_s > 0 && replan->first.comm_s < RELIEF * next->comm_s;
 	why = xasprintf("steps took %s; bottleneck: %s",
 			units_show_step(replan->watch.last.step_s).text, next->bottleneck);
 	choice_of_plan(&replan->next, next, env->world, why);
@@ -169,10 +188,12 @@ static int lead_probe(struct replan *replan, struct probe_team *team, struct lin
 
 	replan->describe(replan, &env);
 	current = price_current(replan, &env);
+	if (replan->watch.may_return && has_recovered(replan, &current, &env))
+		replan->watch.slowdown.quick++;
 	if (!replan_watch_explains(&replan->watch, &current))
 		return 0;
-	text = xasprintf("step %llu: the network is %s than expected; pausing to measure the links",
-			 (unsigned long long)replan->loop->metrics.last.step,
+	text = xasprintf("the network is %s than expected; pausing to measure the links",
+
 			 replan->watch.slowdown.quick ? "faster" : "slower");
 	warn_user(replan, text);
 	if (probe_links(replan, team, links, err) < 0)
@@ -196,4 +217,10 @@ int replan_measure(struct replan *replan, struct links *links, struct error *err
 		return -1;
 	slowdown_measured(&replan->watch.slowdown, PAUSE * (clock_now() - began));
 	return probe_team_dismiss(&team, err);
+}
+
+void replan_release(struct replan *replan)
+{
+	plan_release(&replan->first);
+	choice_release(&replan->next);
 }

@@ -21,6 +21,7 @@ struct replan {
 	/* On rank 0. */
 	struct replan_watch watch;
 	int failures;	    /* incomplete probes; each doubles the time limit */
+	struct plan first;  /* as the ranks began; may be zeroed */
 	struct choice next; /* world 0: none */
 };
 
@@ -31,5 +32,6 @@ size_t replan_interval(const struct replan *replan);
 /* Collective, after CHOICE_MEASURE. `links` has a brief measurement. If that confirms a change, a
  * probe replaces it on rank 0, and the next decision may be CHOICE_SWITCH. */
 int replan_measure(struct replan *replan, struct links *links, struct error *err);
+void replan_release(struct replan *replan);
 
 #endif

@@ -69,7 +69,10 @@ void replan_watch_add(struct replan_watch *watch, const struct choice_report *re
 
 bool replan_watch_is_due(const struct replan_watch *watch, double steps_left)
 {
-	return slowdown_is_due(&watch->slowdown) &&
+	const struct slowdown *slowdown = &watch->slowdown;
+	bool rechecks = watch->may_return && slowdown->elapsed_s >= slowdown->measure_at_s;
+
+	return (rechecks || slowdown_is_due(slowdown)) &&
 	       SAVED * measured_wait(watch) * steps_left > watch->probe_s;
 }
 
@@ -81,6 +84,11 @@ bool replan_watch_explains(const struct replan_watch *watch, const struct plan *
 	       current->comm_s > EXPLAINED * measured_wait(watch);
 }
 
+bool replan_is_faster(const struct plan *plan, const struct plan *other)
+{
+	return plan_seconds(plan) < (1 - WORTH) * plan_seconds(other);
+}
+
 bool replan_watch_choose(struct replan_watch *watch, const struct plan *current,
 			 const struct plan *next)
 {
@@ -88,7 +96,7 @@ bool replan_watch_choose(struct replan_watch *watch, const struct plan *current,
 
 	if (!replan_watch_explains(watch, current))
 		return false;
-	watch->on_trial = next && plan_seconds(next) < (1 - WORTH) * plan_seconds(current);
+	watch->on_trial = next && replan_is_faster(next, current);
 	replan_watch_expect(watch, watch->on_trial ? next : current);
 	if (quick && !watch->on_trial) /* the prediction may simply be too long */
 		watch->comm_s = fmin(watch->comm_s, watch->last.comm_s);

@@ -24,17 +24,21 @@ struct replan_watch {
 	struct replan_times last; /* means of the last sample */
 	struct slowdown slowdown;
 	bool on_trial; /* a new plan has not yet met its prediction */
+	/* The run has left a faster plan. Steps that avoid the congested link hardly show its
+	 * recovery, so the links are measured from time to time. */
+	bool may_return;
 };
 
 /* Expects the predicted times of `plan`, or with NULL, the times of the first steps. */
 void replan_watch_expect(struct replan_watch *watch, const struct plan *plan);
 /* Adds reports[world] of an interval. */
 void replan_watch_add(struct replan_watch *watch, const struct choice_report *reports, int world);
-/* True if the steps have changed, and the remaining ones could repay a probe. */
+/* True if the links may have changed, and the remaining steps could repay a probe. */
 bool replan_watch_is_due(const struct replan_watch *watch, double steps_left);
 /* `current` is the plan in force, priced on new links. Returns true if these account for the change
  * of the steps, which is not so if the ranks wait for busy CPUs. */
 bool replan_watch_explains(const struct replan_watch *watch, const struct plan *current);
+bool replan_is_faster(const struct plan *plan, const struct plan *other); /* enough to switch */
 /* Call after a complete probe, with both plans priced on its links. `next` may be NULL. Returns
  * true if `next` is to replace `current`. */
 bool replan_watch_choose(struct replan_watch *watch, const struct plan *current,

@@ -560,5 +560,5 @@ void parts_release(struct parts *parts)
 	partition_release(&parts->by_host);
 	free(parts->ranks);
 	rank_plan_release(&parts->current);
-	choice_release(&parts->replan.next);
+	replan_release(&parts->replan);
 }

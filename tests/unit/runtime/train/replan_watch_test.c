@@ -96,6 +96,16 @@ static void unavoidable_congestion_is_measured_at_its_start_and_end(void **state
 	assert_true(replan_watch_choose(&watch, &relieved, &best));
 }
 
+static void a_run_that_left_a_faster_plan_measures_despite_steady_steps(void **state)
+{
+	struct replan_watch watch = new_watch();
+
+	(void)state;
+	watch.may_return = true;
+	slowdown_measured(&watch.slowdown, 19);
+	assert_int_equal(steps_until_due(&watch, 0.05, 0.05), 200);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -104,6 +114,7 @@ int main(void)
 		cmocka_unit_test(waits_that_the_links_do_not_explain_keep_the_plan),
 		cmocka_unit_test(measurements_get_rarer_if_a_new_plan_does_not_help),
 		cmocka_unit_test(unavoidable_congestion_is_measured_at_its_start_and_end),
+		cmocka_unit_test(a_run_that_left_a_faster_plan_measures_despite_steady_steps),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
