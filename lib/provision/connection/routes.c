@@ -35,6 +35,8 @@ struct route_host {
 	const char *name;
 	struct agent agent; /* released after a failure */
 	bool has_shell;	    /* the session's waiting shell has started the agent */
+	char mark[48];	    /* of the agent alone; see struct host_session */
+	bool has_timed_out;
 	const struct json *interfaces;
 	const char *usual; /* the interface of its default address */
 	const char *offer; /* its address in the network under test; NULL: the default one */
@@ -107,6 +109,8 @@ static struct json *receive_reply(struct route_search *search, size_t i)
 	struct json *reply =
 		agent->child.process.ops ? agent_receive(agent, deadline, IGNORE_ERROR) : NULL;
 
+	if (!reply && clock_now() >= deadline)
+		search->hosts[i].has_timed_out = true;
 	if (!reply)
 		agent_release(agent);
 	return reply;
@@ -426,12 +430,26 @@ static void start_agent(void *arg, size_t i)
 {
 	struct route_host *host = (struct route_host *)arg + i;
 	struct process *process = &host->agent.child.process;
+	const char *mark = host->session->mark;
 
 	if (process->ops)
 		return;
+	snprintf(host->mark, sizeof(host->mark), "paths-%.6f-%zu", clock_wall(), i);
+	host->session->mark = host->mark;
 	host->has_shell = host_session_borrow_shell(host->session, "agent paths", process);
 	if (!host->has_shell)
 		agent_start(&host->agent, host->session, "paths", IGNORE_ERROR);
+	host->session->mark = mark;
+}
+
+/* An agent that hangs does not notice that its connection has closed. */
+static void kill_hung_agent(void *arg, size_t i)
+{
+	const struct route_host *host = (struct route_host *)arg + i;
+	SCOPED_FREE char *variable = xasprintf("DSTRAIN_RUN=%s", host->mark);
+
+	if (host->has_timed_out && host->session->ssh)
+		host_kill(host->session->ssh, variable, "", dial_s, IGNORE_ERROR);
 }
 
 /* Waits until the agents have exited, because workers may need their ports. */
@@ -500,6 +518,7 @@ void routes_find(struct routes *routes, struct host_sessions *sessions, const in
 		fanout_each(search.count, width, start_agent, hosts);
 		search_networks(&search, routes);
 		end_agents(&search);
+		fanout_each(search.count, width, kill_hung_agent, hosts);
 		log_debug("found the routes in %.3f s", clock_now() - began);
 	}
 	for (size_t i = 0; i < search.count; i++) {
