@@ -188,8 +188,7 @@ static int lead_probe(struct replan *replan, struct probe_team *team, struct lin
 
 	replan->describe(replan, &env);
 	current = price_current(replan, &env);
-	if (replan->watch.may_return && has_recovered(replan, &current, &env))
-		replan->watch.slowdown.quick++;
+	replan->watch.recovered = replan->watch.may_return && has_recovered(replan, &current, &env);
 	if (!replan_watch_explains(&replan->watch, &current))
 		return 0;
 	text = xasprintf("the network is %s than expected; pausing to measure the links",

@@ -78,8 +78,10 @@ bool replan_watch_is_due(const struct replan_watch *watch, double steps_left)
 
 bool replan_watch_explains(const struct replan_watch *watch, const struct plan *current)
 {
+	if (watch->recovered)
+		return true;
 	if (watch->slowdown.quick)
-		return true; /* busy CPUs do not shorten steps */
+		return CHANGED * current->comm_s < watch->comm_s;
 	return current->comm_s > CHANGED * watch->comm_s &&
 	       current->comm_s > EXPLAINED * measured_wait(watch);
 }
@@ -92,13 +94,9 @@ bool replan_is_faster(const struct plan *plan, const struct plan *other)
 bool replan_watch_choose(struct replan_watch *watch, const struct plan *current,
 			 const struct plan *next)
 {
-	bool quick = watch->slowdown.quick > 0;
-
 	if (!replan_watch_explains(watch, current))
 		return false;
 	watch->on_trial = next && replan_is_faster(next, current);
 	replan_watch_expect(watch, watch->on_trial ? next : current);
-	if (quick && !watch->on_trial) /* the prediction may simply be too long */
-		watch->comm_s = fmin(watch->comm_s, watch->last.comm_s);
 	return watch->on_trial;
 }

@@ -27,6 +27,7 @@ struct replan_watch {
 	/* The run has left a faster plan. Steps that avoid the congested link hardly show its
 	 * recovery, so the links are measured from time to time. */
 	bool may_return;
+	bool recovered; /* the latest brief measurement favours that plan */
 };
 
 /* Expects the predicted times of `plan`, or with NULL, the times of the first steps. */

@@ -93,6 +93,7 @@ static void unavoidable_congestion_is_measured_at_its_start_and_end(void **state
 	slowdown_measured(&watch.slowdown, 0);
 	assert_int_equal(steps_until_due(&watch, 0.05, 0.4), LONG);
 	assert_int_equal(steps_until_due(&watch, 0.05, 0.1), 125);
+	assert_false(replan_watch_explains(&watch, &similar));
 	assert_true(replan_watch_choose(&watch, &relieved, &best));
 }
 
