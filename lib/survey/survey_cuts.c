@@ -106,7 +106,7 @@ static double climb_score(const struct climb *climb, double least)
 	if (evidence <= least)
 		return evidence;
 	return evidence -
-	       OVERLAP * sqrt((double)count_overlap(climb->survey, climb->inside, climb->link));
+	       OVERLAP * (double)count_overlap(climb->survey, climb->inside, climb->link);
 }
 
 /* Returns the score of the cut that it reaches. */
@@ -312,11 +312,14 @@ static size_t find_parent(const struct survey *survey, size_t link)
 bool survey_fit(struct survey *survey)
 {
 	SCOPED(climb_release) struct climb climb = climb_new(survey);
+	size_t most;
 	bool changed;
 
 	fit_machine(survey);
 	changed = revise_cuts(&climb);
-	for (size_t added = 0; added < survey->hosts / 4 && add_cut(&climb); added++) {
+	/* A moved cut gets a trial first, or else its former self could displace it for ever. */
+	most = changed ? 0 : survey->hosts / 4;
+	for (size_t added = 0; added < most && add_cut(&climb); added++) {
 		revise_cuts(&climb);
 		changed = true;
 	}
