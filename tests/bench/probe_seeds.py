@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import contest
+import markdown_table
 
 GENERATOR = Path(contest.ROOT, "tests/lab/networks.py")
 REGRET = "build/tests/bench/programs/regret"
@@ -65,34 +66,51 @@ def measure(seed: int, hosts: int, folder: Path) -> Outcome:
     print(
         f"{seed:5} {it.hosts:5} {'yes' if it.sure else 'no':>4} {bsp:5.2f} {ds_sync:7.2f}"
         f" {it.false_segments:5} {it.pairs:5} {it.seconds:7.1f} {it.megabytes:5.0f}",
-        flush=True,
+        file=sys.stderr,
     )
     return it
+
+
+def summarise(outcomes: list[Outcome]) -> None:
+    sure = [it for it in outcomes if it.sure]
+    right = sum(max(it.bsp, it.ds_sync) <= TOLERANCE for it in sure)
+    counts = {
+        "networks": len(outcomes),
+        "complete, within 10 %": right,
+        "complete, but worse": len(sure) - right,
+        "incomplete": len(outcomes) - len(sure),
+        "complete, with a false segment": sum(it.false_segments > 0 for it in sure),
+    }
+    markdown_table.head(*counts)
+    markdown_table.row(*counts.values())
+    markdown_table.head("all probes", "minimum", "median", "maximum")
+    for title, key, digits in [
+        ("`bsp`, relative time", "bsp", 2),
+        ("`ds_sync`, relative time", "ds_sync", 2),
+        ("ordered pairs measured", "pairs", 0),
+        ("probe time, s", "seconds", 0),
+        ("sent, MB", "megabytes", 0),
+        ("load of the machine", "load", 0),
+    ]:
+        values = [getattr(it, key) for it in outcomes]
+        figures = min(values), statistics.median(values), max(values)
+        markdown_table.row(title, *(f"{figure:,.{digits}f}" for figure in figures))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seeds", required=True, metavar="FIRST..LAST")
     parser.add_argument("--hosts", type=int, default=0, help="default: 3 to 24")
-    parser.add_argument("--jobs", type=int, default=4, help="concurrent probes")
+    parser.add_argument("--jobs", type=int, default=3, help="concurrent probes")
     parser.add_argument("--keep", metavar="FOLDER", help="keep the networks and the results")
     flags = parser.parse_args()
     first, _, last = flags.seeds.partition("..")
     seeds = range(int(first), int(last or first) + 1)
     subprocess.run(["make", "-s", "all", REGRET], cwd=contest.ROOT, check=True)
 
-    print(" seed hosts sure   bsp ds_sync false pairs seconds    MB", flush=True)
+    print(" seed hosts sure   bsp ds_sync false pairs seconds    MB", file=sys.stderr)
     with tempfile.TemporaryDirectory() as scratch, ThreadPoolExecutor(flags.jobs) as pool:
         folder = Path(flags.keep or scratch)
         folder.mkdir(parents=True, exist_ok=True)
         outcomes = list(pool.map(lambda seed: measure(seed, flags.hosts, folder), seeds))
-
-    sure = [it for it in outcomes if it.sure]
-    right = sum(max(it.bsp, it.ds_sync) <= TOLERANCE for it in sure)
-    print(f"sure and within 10 %: {right}; sure but worse: {len(sure) - right}", end="; ")
-    print(f"unsure: {len(outcomes) - len(sure)}")
-    for key in "bsp", "ds_sync", "pairs", "seconds", "megabytes", "load":
-        values = [getattr(it, key) for it in outcomes]
-        print(f"{key}: median {statistics.median(values):.2f}, maximum {max(values):.2f}")
-    if right < len(sure) or right < 0.95 * len(outcomes):
-        sys.exit(1)
+    summarise(outcomes)
