@@ -2,14 +2,18 @@
 #include "runtime/train/replan.h"
 
 #include <math.h>
+#include <stdio.h>
 #include <string.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/error.h"
 #include "lib/base/memory.h"
 #include "lib/base/scoped.h"
 #include "lib/base/units.h"
 #include "lib/protocol/rank_plan.h"
 #include "lib/system/clock.h"
+#include "lib/system/file.h"
+#include "lib/system/limit.h"
 #include "lib/system/log.h"
 #include "runtime/checkpoint/outbox.h"
 #include "runtime/job/job_plan.h"
@@ -175,6 +179,18 @@ static void plan_again(struct replan *replan, const struct plan_env *env)
 	choice_of_plan(&replan->next, next, env->world, why);
 }
 
+/* Returns the runnable threads per CPU, now or in the last minute; 0: unknown. */
+static double read_load(void)
+{
+	SCOPED_BUF struct buf text = { 0 };
+	double mean, now;
+
+	if (file_read(&text, "/proc/loadavg", 4096, IGNORE_ERROR) < 0 ||
+	    sscanf(buf_text(&text), "%lf %*f %*f %lf", &mean, &now) != 2)
+		return 0;
+	return fmax(mean, now) / (double)limit_cpus();
+}
+
 static int lead_probe(struct replan *replan, struct probe_team *team, struct links *links,
 		      struct error *err)
 {
@@ -186,6 +202,7 @@ static int lead_probe(struct replan *replan, struct probe_team *team, struct lin
 	SCOPED_FREE char *text = NULL;
 	struct plan current;
 
+	replan->watch.load = read_load();
 	replan->describe(replan, &env);
 	current = price_current(replan, &env);
 	replan->watch.recovered = replan->watch.may_return && has_recovered(replan, &current, &env);

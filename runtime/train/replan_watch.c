@@ -10,6 +10,9 @@ static const double CHANGED = 1.4;	/* ratio of communication times that is not n
 static const double EXPLAINED = 1. / 3; /* part of the wait that the links must account for */
 static const double SAVED = 0.5;	/* part of the wait that a new plan may be hoped to save */
 static const double WORTH = 0.1;	/* smallest gain of a new plan, as a fraction of the time */
+/* Busy CPUs delay the messages of a measurement too. Per step, they are assumed to add this much
+ * for each runnable thread of a CPU, up to a limit. */
+static const double THREAD_S = 10e-3, MOST_NOISE_S = 60e-3;
 
 static double measured_wait(const struct replan_watch *watch)
 {
@@ -78,8 +81,12 @@ bool replan_watch_is_due(const struct replan_watch *watch, double steps_left)
 
 bool replan_watch_explains(const struct replan_watch *watch, const struct plan *current)
 {
+	double noise_s = fmin(THREAD_S * watch->load, MOST_NOISE_S);
+
 	if (watch->recovered)
 		return true;
+	if (fabs(current->comm_s - watch->comm_s) < noise_s)
+		return false;
 	if (watch->slowdown.quick)
 		return CHANGED * current->comm_s < watch->comm_s;
 	return current->comm_s > CHANGED * watch->comm_s &&

@@ -15,7 +15,7 @@ congest() { # [FLAGS]
 		nic: 20mbit
 		uplink: 100mbit
 		racks: {r1: 2, r2: 2}
-		changes: [{at: 0.1, link: r1, rate: 4mbit}]
+		changes: [{at: 0.1, link: r1, rate: 3mbit}]
 	END
 	begin 1 --emulate network.yaml --set model.hidden=1000 --set train.steps=100000 --set train.eval_every=0 \
 		--set checkpoint.every=1 --set checkpoint.keep=1000 "$@"
@@ -24,6 +24,7 @@ congest() { # [FLAGS]
 	last=$((switch + 10))
 	wait_for 60 has_steps run "$last"
 	./dstrain stop run
+	# shellcheck disable=SC2154 # set by begin
 	wait "$orchestrator" || true
 }
 

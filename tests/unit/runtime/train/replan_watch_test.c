@@ -61,6 +61,9 @@ static void waits_that_the_links_do_not_explain_keep_the_plan(void **state)
 	(void)state;
 	steps_until_due(&watch, 0.05, 0.15);
 	assert_false(replan_watch_choose(&watch, &same, &better));
+	assert_true(replan_watch_explains(&watch, &noisy));
+	watch.load = 8;
+	assert_false(replan_watch_explains(&watch, &noisy));
 	watch = new_watch();
 	steps_until_due(&watch, 0.05, 1);
 	assert_false(replan_watch_choose(&watch, &noisy, &better));
