@@ -202,6 +202,7 @@ static int lead_probe(struct replan *replan, struct probe_team *team, struct lin
 	SCOPED_FREE char *text = NULL;
 	struct plan current;
 
+	replan->watch.measured_step_s = replan->watch.last.step_s;
 	replan->watch.load = read_load();
 	replan->describe(replan, &env);
 	current = price_current(replan, &env);

@@ -44,6 +44,8 @@ static void end_sample(struct replan_watch *watch)
 					   .step_s = watch->last.step_s,
 					   .excess_s = measured_wait(watch) - watch->wait_s,
 					   .quick = CHANGED * watch->last.comm_s < watch->comm_s });
+	if (watch->measured_step_s > 0 && watch->last.step_s > 2 * watch->measured_step_s)
+		watch->slowdown.measure_at_s = 0; /* the backoff was for a lesser slowdown */
 	if (watch->on_trial && watch->slowdown.slow == 0) {
 		watch->on_trial = false;
 		watch->slowdown.measurements = 0;

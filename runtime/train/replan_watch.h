@@ -23,8 +23,9 @@ struct replan_watch {
 	struct replan_times sums; /* of the incomplete sample */
 	struct replan_times last; /* means of the last sample */
 	struct slowdown slowdown;
-	double load;   /* runnable threads per CPU at the latest measurement */
-	bool on_trial; /* a new plan has not yet met its prediction */
+	double measured_step_s; /* last.step_s at the latest measurement; 0: none */
+	double load;		/* runnable threads per CPU at the latest measurement */
+	bool on_trial;		/* a new plan has not yet met its prediction */
 	/* The run has left a faster plan. Steps that avoid the congested link hardly show its
 	 * recovery, so the links are measured from time to time. */
 	bool may_return;

@@ -82,6 +82,8 @@ static void measurements_get_rarer_if_a_new_plan_does_not_help(void **state)
 		slowdown_measured(&watch.slowdown, 0);
 	}
 	assert_in_range(measurements, 10, 14);
+	watch.measured_step_s = 1;
+	assert_int_equal(steps_until_due(&watch, 0.05, 3), 25);
 }
 
 static void unavoidable_congestion_is_measured_at_its_start_and_end(void **state)
