@@ -13,6 +13,8 @@
 #define STEADY	  0.1	/* relative difference between the rates of the window's halves */
 
 enum { PARTS = 20, SETTLE_TRIPS = 15, MESSAGES_PER_STREAM = 5, LEAST_BYTES = 32 << 10 };
+/* A token bucket lets a slow flow begin at a steady rate above its limit. */
+enum { WARM_UP_BYTES = 96 << 10 };
 /* New connections pause at false plateaus while the receiver's TCP window opens. */
 enum { COLD_TRIPS = 8 };
 
@@ -87,7 +89,8 @@ static bool is_warm(const struct probe_tally *tally, size_t mark)
 {
 	double trips = tally->cold ? COLD_TRIPS : 1;
 
-	return tally->marks[mark].at >= tally->began + fmax(WARM_UP_S, trips * tally->rtt_s);
+	return tally->marks[mark].bytes >= WARM_UP_BYTES &&
+	       tally->marks[mark].at >= tally->began + fmax(WARM_UP_S, trips * tally->rtt_s);
 }
 
 /* First mark of the window. On a long path, lost packets make messages arrive in bursts several

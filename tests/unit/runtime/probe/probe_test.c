@@ -126,6 +126,17 @@ static double rate_when_ready(const double *rates, size_t count, size_t period, 
 	return NAN;
 }
 
+static void the_burst_of_a_token_bucket_is_not_the_rate(void **state)
+{
+	struct probe_tally tally = { .seconds = 0.15, .streams = 1 };
+	double now = 0;
+
+	(void)state;
+	while (!probe_tally_add(&tally, now, 4000))
+		now += 4000 / (now < 0.2 ? 4e5 : 2.4e5);
+	assert_true(fabs(probe_tally_rate(&tally) / 2.4e5 - 1) < 0.02);
+}
+
 static void a_pause_in_slow_start_is_not_the_rate(void **state)
 {
 	static const double rates[] = { 1, 2, 4, 4, 4, 4, 4, 4, 8, 12 };
@@ -198,6 +209,7 @@ int main(void)
 		cmocka_unit_test(a_rate_is_that_of_the_link_also_when_the_receiver_sleeps),
 		cmocka_unit_test(a_rate_that_wanders_is_less_sure_than_one_that_jitters),
 		cmocka_unit_test(few_messages_say_nothing_of_how_sure_they_are),
+		cmocka_unit_test(the_burst_of_a_token_bucket_is_not_the_rate),
 		cmocka_unit_test(a_pause_in_slow_start_is_not_the_rate),
 		cmocka_unit_test(bursts_after_lost_packets_lengthen_the_window),
 		cmocka_unit_test(the_window_fills_the_path_within_twelve_round_trips),
