@@ -201,7 +201,7 @@ void choice_of_plan(struct choice *out, const struct plan *plan, int world, cons
 {
 	*out = (struct choice){ .world = world,
 				.settings = xstrdup(""),
-				.summary = xstrdup(plan ? plan->name : "none"),
+				.summary = xstrdup(plan ? plan->name : "allreduce, given order"),
 				.why = xstrdup(why),
 				.step_s = plan ? plan->step_s : NAN,
 				.exact_s = NAN,

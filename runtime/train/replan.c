@@ -24,11 +24,21 @@
 enum { FIRST_INTERVAL = 4, LIKELY_STEPS = 200 }; /* steps; the latter if the length is unknown */
 
 static const double REPORT_S = 0.25; /* between reports; longer than a round trip */
-static const double HOST_S = 1.5;    /* expected duration of a probe, for each host */
+/* A probe takes about this time and these round trips for each host. */
+static const double HOST_S = 2.5, HOST_TRIPS = 40;
 static const double PRECISION = 0.05;
 static const double RELIEF = 0.75; /* ratio of communication times that is worth a return */
 static const double SEARCH_S = 1;
 static const double PAUSE = 2; /* least training between measurements, relative to their duration */
+
+static double estimate_probe(const struct links *links)
+{
+	double rtt_s = 0;
+
+	for (size_t i = 0; i < links_cells(links); i++)
+		rtt_s = fmax(rtt_s, fmin(links->pairs[i].rtt_s, links->pairs[i].rtt_min_s));
+	return (HOST_S + HOST_TRIPS * rtt_s) * (double)links->hosts;
+}
 
 /* Links from a file may differ from the real ones on purpose. Without a plan, any wait is
  * unexpected. */
@@ -37,10 +47,9 @@ void replan_begin(struct replan *replan)
 	const char *source = replan->job->plan.links;
 	bool measured = strcmp(source, "auto") == 0 || strcmp(source, "probe") == 0;
 
-	replan->watch =
-		(struct replan_watch){ .patience = job_replan_steps(replan->job,
-								    &replan->current->plan),
-				       .probe_s = HOST_S * (double)replan->current->links.hosts };
+	replan->watch = (struct replan_watch){ .patience = job_replan_steps(replan->job,
+									    &replan->current->plan),
+					       .probe_s = estimate_probe(&replan->current->links) };
 	replan_watch_expect(&replan->watch, measured ? &replan->current->plan : NULL);
 	if (replan->current->plan.schedule.phases)
 		plan_copy(&replan->first, &replan->current->plan);
@@ -106,9 +115,9 @@ static int probe_hosts(const struct replan *replan, struct probe_team *team,
 	return probe_team_lead(team, &step, results, err);
 }
 
-/* Replaces `links`. A request to stop the run leaves them incomplete. */
+/* Replaces `links`. They stay incomplete after `limit_s`, or a request to stop the run. */
 static int probe_links(struct replan *replan, struct probe_team *team, struct links *links,
-		       struct error *err)
+		       double limit_s, struct error *err)
 {
 	struct survey_params params = { .seconds =
 						ldexp(replan->job->plan.probe_s, replan->failures),
@@ -118,11 +127,15 @@ static int probe_links(struct replan *replan, struct probe_team *team, struct li
 		survey_new((const char *const *)links->names, links->hosts, &params);
 	double began = clock_now();
 	struct survey_step step;
+	bool abandoned = false;
 	int status = 0;
 
-	while (status == 0 && !gate_closes(replan->loop->gate) && survey_next(survey, &step)) {
+	while (status == 0 && survey_next(survey, &step)) {
 		SCOPED_FREE struct survey_result *results = xcalloc(step.count, sizeof(*results));
 
+		abandoned = gate_closes(replan->loop->gate) || clock_now() > began + limit_s;
+		if (abandoned)
+			break;
 		status = probe_hosts(replan, team, step, results, err);
 		if (status == 0)
 			survey_take(survey, results);
@@ -130,7 +143,7 @@ static int probe_links(struct replan *replan, struct probe_team *team, struct li
 	}
 	links_release(links);
 	links_copy(links, survey_links(survey));
-	links->incomplete |= gate_closes(replan->loop->gate);
+	links->incomplete |= abandoned;
 	survey_free(survey);
 	replan->failures += links->incomplete;
 	replan->watch.probe_s = clock_now() - began;
@@ -201,6 +214,7 @@ static int lead_probe(struct replan *replan, struct probe_team *team, struct lin
 				.search_s = SEARCH_S };
 	SCOPED_FREE char *text = NULL;
 	struct plan current;
+	double saving_s;
 
 	replan->watch.measured_step_s = replan->watch.last.step_s;
 	replan->watch.load = read_load();
@@ -209,11 +223,14 @@ static int lead_probe(struct replan *replan, struct probe_team *team, struct lin
 	replan->watch.recovered = replan->watch.may_return && has_recovered(replan, &current, &env);
 	if (!replan_watch_explains(&replan->watch, &current))
 		return 0;
+	saving_s = REPLAN_SAVED * (current.step_s - current.compute_s) *
+		   count_steps_left(replan, replan->loop->metrics.last.step);
+	if (saving_s < estimate_probe(links))
+		return 0;
 	text = xasprintf("the network is %s than expected; pausing to measure the links",
-
 			 replan->watch.slowdown.quick ? "faster" : "slower");
 	warn_user(replan, text);
-	if (probe_links(replan, team, links, err) < 0)
+	if (probe_links(replan, team, links, saving_s, err) < 0)
 		return -1;
 	if (links->incomplete)
 		warn_user(replan, "keeping the plan, because the probe was incomplete");

@@ -8,7 +8,6 @@
 static const double SAMPLE_S = 1.5;	/* shortest sample */
 static const double CHANGED = 1.4;	/* ratio of communication times that is not noise */
 static const double EXPLAINED = 1. / 3; /* part of the wait that the links must account for */
-static const double SAVED = 0.5;	/* part of the wait that a new plan may be hoped to save */
 static const double WORTH = 0.1;	/* smallest gain of a new plan, as a fraction of the time */
 /* Busy CPUs delay the messages of a measurement too. Per step, they are assumed to add this much
  * for each runnable thread of a CPU, up to a limit. */
@@ -78,7 +77,7 @@ bool replan_watch_is_due(const struct replan_watch *watch, double steps_left)
 	bool rechecks = watch->may_return && slowdown->elapsed_s >= slowdown->measure_at_s;
 
 	return (rechecks || slowdown_is_due(slowdown)) &&
-	       SAVED * measured_wait(watch) * steps_left > watch->probe_s;
+	       REPLAN_SAVED * measured_wait(watch) * steps_left > watch->probe_s;
 }
 
 bool replan_watch_explains(const struct replan_watch *watch, const struct plan *current)

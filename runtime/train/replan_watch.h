@@ -7,6 +7,8 @@
 
 #include "lib/links/slowdown.h"
 
+#define REPLAN_SAVED 0.5 /* part of the wait that a new plan may be hoped to save */
+
 struct choice_report;
 struct plan;
 

@@ -94,6 +94,10 @@ int replans_rewind(struct train *train, struct error *err)
 	while (has_checkpoints && history.count > 1 &&
 	       history.entries[history.count - 1].step > train->restore.step)
 		choice_release(&history.entries[--history.count]);
+	if (history.count > 1)
+		log_info("the plan is for the network as it was at step %llu; to measure it again, "
+			 "resume with --set plan.links=probe",
+			 (unsigned long long)history.entries[history.count - 1].step);
 	return store_history(train, &history, err);
 }
 

@@ -85,5 +85,6 @@ assert_resumes() { # FROM TO
 	for steps in 5 7; do
 		run -0 ./dstrain resume run --set train.steps=$steps
 		assert_output --regexp 'h1 h4[^h]+h2 h3'
+		assert_output --partial 'as it was at step 4'
 	done
 }
