@@ -156,11 +156,18 @@ static void describe_rack(const struct drawing *d, const struct host_node *rack,
 {
 	const int *hosts = d->tree.order + rack->first;
 	struct extremes inside = extremes_of(d, hosts, rack->count, NULL);
+	/* The row of the bottleneck shows only the slowest uplinks. */
+	bool has_other_uplink = rack->bytes_per_s >= HOST_TREE_EQUAL * d->all.slowest &&
+				inside.slowest > HOST_TREE_EQUAL * rack->bytes_per_s &&
+				d->tree.nodes[rack->parent].count > rack->count + 1;
 
 	add_names(d, hosts, rack->count, false, out);
 	if (is_uneven(&inside))
 		buf_addf(out, " (%s to %s)", units_show_bits(inside.slowest).text,
 			 units_show_bits(inside.fastest).text);
+	else if (has_other_uplink)
+		buf_addf(out, " (%s inside, %s to the rest)", units_show_bits(inside.slowest).text,
+			 units_show_bits(rack->bytes_per_s).text);
 	else if (isfinite(inside.slowest))
 		buf_addf(out, " (%s%s)", units_show_bits(inside.slowest).text,
 			 rack->parent >= 0 ? " inside" : "");
@@ -281,6 +288,8 @@ static void describe_slow_link(struct drawing *d, struct buf *out)
 	if (slow.count == 0)
 		buf_addf(out, "from %s to %s", node_name(d, source != target ? source : from).text,
 			 node_name(d, source != target ? target : to).text);
+	else if (slow.is_irregular && slow.count > 1)
+		buf_addf(out, "on the links of %s", buf_text(&slow.names));
 	else if (slow.is_irregular)
 		buf_addf(out, "between %s and the rest", buf_text(&slow.names));
 	else

@@ -85,7 +85,7 @@ static void a_group_with_a_remote_host_crosses_the_bottleneck(void **state)
 				  "  rack0         h0 h1 (200 Mbit/s inside)\n"
 				  "  h2            alone (20 Mbit/s to the rest)\n"
 				  "  h3            alone (20 Mbit/s to the rest)\n"
-				  "bottleneck      20 Mbit/s between h2, h3 and the rest\n"
+				  "bottleneck      20 Mbit/s on the links of h2, h3\n"
 				  "sync            ds_sync\n"
 				  "  1 of 2 steps  h0 h1 | h2 h3 (crosses the bottleneck)\n"
 				  "  1 of 2 steps  h0 h2 | h1 h3 (crosses the bottleneck)\n");
@@ -100,6 +100,7 @@ static void groups_of_several_racks_avoid_the_link_between_sites(void **state)
 	add_port(&links, "west", 1e6, 4, 4);
 	text = draw_grid(&links, 4);
 	assert_non_null(strstr(text, "  west          4 hosts (8 Mbit/s to the rest)\n    rack2 "));
+	assert_non_null(strstr(text, "h0 h1 (200 Mbit/s inside, 80 Mbit/s to the rest)"));
 	assert_non_null(strstr(text, "8 Mbit/s between west and the rest"));
 	assert_non_null(strstr(text, "h0 h1 h2 h3 | h4 h5 h6 h7 (avoids the bottleneck)"));
 }
