@@ -292,6 +292,7 @@ class SharingTest(Case):
             write(self.home / "file")
             self.assertEqual(self.barrier()[1][1], {str(self.copy / "file"): True})
 
+    @mock.patch.object(directory, "STREAK_S", float("inf"))
     def test_growing_files_are_announced_again_only_after_a_read(self):
         for count in 5, 10:
             for _ in range(5):
