@@ -183,7 +183,7 @@ static void stop_by_server(void *arg, double grace_s, bool now)
 
 static const char *name_of_work(const struct watch *w)
 {
-	if (w->s->measured)
+	if (w->s->measured || w->probed > w->s->stepped)
 		return "probing";
 	return w->s->programs && w->s->stepped == 0 ? "running" : "training";
 }

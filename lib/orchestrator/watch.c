@@ -276,8 +276,7 @@ static bool has_ordered_leave(const struct watch *w)
 static bool is_expected(const struct watch *w, enum control_type type)
 {
 	switch (type) {
-	case CONTROL_ROW:
-	case CONTROL_SURVEY: return w->s->measured != NULL;
+	case CONTROL_ROW: return w->s->measured != NULL;
 	case CONTROL_STEP:
 	case CONTROL_EVAL:
 	case CONTROL_CLASSES:
@@ -414,6 +413,13 @@ static void take_status(struct watch *w, const struct channel *channel,
 			 frame->length);
 }
 
+/* Ranks that pause their training for a probe report only that it continues. */
+static int take_measurement(struct watch *w, const struct control_frame *frame, struct error *err)
+{
+	w->probed = clock_now();
+	return w->s->measured ? w->s->measured(w->s->measured_arg, frame, err) : 0;
+}
+
 /* Measurements have no steps to wait for. */
 static int take_state(struct watch *w, const struct channel *channel,
 		      const struct control_frame *frame, struct error *err)
@@ -476,7 +482,7 @@ int watch_take(struct watch *w, struct channel *channel, const struct control_fr
 	case CONTROL_FAILED: return take_failed(w, channel, frame, err);
 	case CONTROL_SUSPENDED: return take_suspended(channel, state, frame, err);
 	case CONTROL_ROW:
-	case CONTROL_SURVEY: return w->s->measured(w->s->measured_arg, frame, err);
+	case CONTROL_SURVEY: return take_measurement(w, frame, err);
 	case CONTROL_BEAT: return take_beat(w, channel, frame, err);
 	case CONTROL_TRIAL:
 		if (w->s->stores)

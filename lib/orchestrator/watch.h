@@ -82,6 +82,7 @@ struct watch {
 	struct error unwritten; /* why metrics or logs are not on disk yet; empty: they are */
 	uint64_t complete;	/* latest checkpoint step when pending changes were last applied */
 	double polled;		/* time of the last poll */
+	double probed;		/* time of the last report of a measurement */
 	bool moved;		/* the last poll found worker messages or exits */
 	bool transfers;		/* much has just been read, or there is something to send */
 	struct halt halt;

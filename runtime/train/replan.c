@@ -136,6 +136,7 @@ static int probe_links(struct replan *replan, struct probe_team *team, struct li
 		abandoned = gate_closes(replan->loop->gate) || clock_now() > began + limit_s;
 		if (abandoned)
 			break;
+		outbox_send_text(replan->loop->metrics.outbox, CONTROL_SURVEY, 0, "{}");
 		status = probe_hosts(replan, team, step, results, err);
 		if (status == 0)
 			survey_take(survey, results);

@@ -117,8 +117,8 @@ static const struct row {
 	[CONTROL_DONE] = { "dfffddddsslll0f", "unexpected control message" },
 	[CONTROL_FAILED] = { "dfffffffffffl0f", "failed on purpose" },
 	[CONTROL_BEAT] = { "ddddddddsslll0d" },
-	[CONTROL_ROW] = NEVER, /* in benchmarks and probes, like the next one */
-	[CONTROL_SURVEY] = NEVER,
+	[CONTROL_ROW] = NEVER, /* only in benchmarks */
+	[CONTROL_SURVEY] = { "ddddddddsslll0d" },
 	[CONTROL_TRIAL] = { "ddddddddsslll0d" },
 	[CONTROL_STATE] = { "ddddddddsslll0d" },
 	[CONTROL_CLASSES] = { "dfffddddsslll0f", "unexpected control message" },
