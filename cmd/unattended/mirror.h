@@ -36,7 +36,7 @@ struct mirror {
 	const char *pins;	     /* source: a directory in `root`, for this copy alone */
 	struct output_files omitted; /* source: sorted, flagged GONE, and owned */
 
-	unsigned failures; /* copy: incomplete rounds from a final source */
+	unsigned failures;	  /* copy: incomplete rounds from a final source */
 	bool lacks_outputs;	  /* copy: the source has no whole generation of them */
 	struct output_files sent; /* source: the files that the copy is known to have */
 	uint64_t newest_step;	  /* of the source's checkpoints, after a complete round; else 0 */

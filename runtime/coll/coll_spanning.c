@@ -39,7 +39,8 @@ static uint64_t tag_of(const struct tree_pass *pass, int peer, size_t segment)
 	return coll_segment_tag(pass->call, peer, segment, streams);
 }
 
-/* Fills the lane with receives. Summands arrive in `scratch`, which has `width` floats for each. */
+/* Fills the lane with receives. Summands arrive in `scratch`, which has `width` floats for each;
+ * with NULL, the values arrive in place. */
 static void post_receives(const struct tree_pass *pass, struct coll_lane *in, float *scratch,
 			  size_t width)
 {
@@ -48,8 +49,7 @@ static void post_receives(const struct tree_pass *pass, struct coll_lane *in, fl
 	while (in->posted < numbers_min(all, in->finished + in->capacity)) {
 		size_t k = in->posted / pass->from.count, start = k * width;
 		int peer = pass->from.ranks[in->posted % pass->from.count];
-		float *to =
-			pass->adds ? scratch + in->posted % in->capacity * width : pass->x + start;
+		float *to = scratch ? scratch + in->posted % in->capacity * width : pass->x + start;
 
 		net_post_recv(pass->call->net, peer, tag_of(pass, peer, k), to,
 			      numbers_min(width, pass->count - start) * sizeof(float),

@@ -32,8 +32,8 @@ struct backup_copier {
 	double due;	       /* lock: end of its pause */
 	unsigned failures;     /* lock: in a row */
 	struct error problem;  /* lock: the last of them */
-	unsigned stalls; /* lock: copies in a row that succeeded without any effect */
-	uint64_t abandoned; /* lock: the generation that it has given up for that reason */
+	unsigned stalls;       /* lock: copies in a row that succeeded without any effect */
+	uint64_t abandoned;    /* lock: the generation that it has given up for that reason */
 };
 
 /* Steps of training, and the time that they took. */

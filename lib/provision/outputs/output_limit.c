@@ -18,9 +18,10 @@
 #include "lib/system/file.h"
 #include "lib/system/log.h"
 
-#define SAVE_NS	      3600000000000	   /* longest duration of one save */
-#define DEFAULT_LIMIT (UINT64_C(10) << 30) /* a stored recipe does not show whether it was given \
-					    */
+#define SAVE_NS 3600000000000 /* longest duration of one save */
+#define DEFAULT_LIMIT                                                              \
+	(UINT64_C(10) << 30) /* a stored recipe does not show whether it was given \
+			      */
 
 enum { MOST_FILES = 10000, MODEL_FILES = 1000 };
 
