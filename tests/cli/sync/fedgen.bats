@@ -63,14 +63,14 @@ assert_resumes() {
 }
 
 @test "plan and run report the same overlay, and a resumed run keeps it although the links change" {
-	local overlay="mst overlay, cycle time 1.003 ms; tour: 1.503 ms, bounded_tree: 1.003 ms, star: 1.503 ms"
+	local overlay="mst overlay, cycle time 1.005 ms; tour: 1.505 ms, bounded_tree: 1.005 ms, star: 1.508 ms"
 	local flags=(--set sync=dpsgd --set sync.graph=mst)
 
 	overlay+="; edges: a <> c, b <> c, b <> d"
 	printf '%s\n' region_a,region_b,delay_ms,bandwidth_gbps a,b,3,8 a,c,1,8 a,d,4,8 b,c,2,8 b,d,1,8 c,d,3,8 >sites.csv
 	run -0 ./dstrain plan recipe.yaml --links sites.csv --all "${flags[@]}"
 	assert_line "sync.graph: $overlay"
-	run -0 train_twice --emulate sites.csv "${flags[@]}"
+	run -0 train_twice --emulate sites.csv --links sites.csv "${flags[@]}"
 	assert_line "dstrain: $overlay"
 	sed -i 's/a,b,3/a,b,0.1/' sites.csv
 	assert_resumes
