@@ -309,7 +309,7 @@ print(eval(sys.argv[2]))' "$@"
 @test "the report and status list the decisions of --auto with their measured step times, and advice, as text" {
 	train --auto --set train.steps=4
 	cat >run/plan.json <<-'END'
-		{"kind": "auto", "decisions": [{"step": 0, "summary": "first", "why": "start", "step_s": null},
+		{"kind": "auto", "decisions": [{"step": 0, "summary": "first", "why": "start", "step_s": null, "flags": "--set sync=bsp"},
 		{"step": 3, "summary": "<img src=x>", "why": "</script>\u001b", "step_s": 0.05, "step_factor": 1.25}]}
 	END
 	printf '{"kind": "step", "step": %d, "step_s": 0.0%d}\n' 1 1 2 2 3 3 4 4 >run/metrics.jsonl
